@@ -396,8 +396,10 @@ export class Collector {
     ).length;
     const retained = round.keys.filter((_, index) => hasBit(round.retained, index));
     if (retained.some(isIndexKey)) this.search.deferEntries(context);
+    const retainsItem = !retained.every(isIndexKey);
+    context.probe.sometimes('tombstone GC: an intent retains an item', retainsItem);
     // An intent is normally removed within a fraction of a second.
-    if (!retained.every(isIndexKey)) this.search.markRemainder();
+    if (retainsItem) this.search.markRemainder();
     context.probe.sometimes('tombstone GC: a member has a different record', unconfirmedCount > 0);
     if (unconfirmedCount > 0) {
       this.counts.collectUnconfirmedCount += unconfirmedCount;

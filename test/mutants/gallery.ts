@@ -17,6 +17,7 @@ import { callMutants } from './gallery/calls.ts';
 import { codecMutants } from './gallery/codecs.ts';
 import { comparisonMutants } from './gallery/comparisons.ts';
 import { cursorMutants } from './gallery/cursors.ts';
+import { deferredMutants } from './gallery/deferred.ts';
 import { deleteMutants } from './gallery/deletes.ts';
 import { directReadMutants } from './gallery/direct-reads.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
@@ -128,6 +129,7 @@ export const gallery: readonly Mutant[] = [
   ...evidenceMutants,
   ...restartMutants,
   ...fenceMutants,
+  ...deferredMutants,
   ...bulkMutants,
   ...cacheMutants,
   ...rowCacheMutants,

@@ -7,7 +7,9 @@ import { type ActorAddress, isIndexKey, type RecordKey } from '../../core/base/a
 import { type Clocks, queueMicrotask } from '../../core/base/time.ts';
 import type { NetworkCommand } from '../../core/network/rules.ts';
 import type { Ring } from '../../core/ring/ring.ts';
+import type { OwnItems } from '../../maps/contract/store/item-access.ts';
 import type { StagedChange } from '../../maps/sequencer/tracking/write-tracker.ts';
+import { DeferredChecker } from '../checkers/deferred-checker.ts';
 import type { BulkProcess } from './bulk-process.ts';
 
 /** The faults that a workload injects itself. */
@@ -20,7 +22,7 @@ export interface NodeFaults {
 
 type SequencerClient = Pick<
   Client,
-  'startGet' | 'startRange' | 'startCount' | 'startScan' | 'startPut'
+  'startGet' | 'startRange' | 'startCount' | 'startScan' | 'startPut' | 'overlay'
 >;
 
 export abstract class Deployment {
@@ -40,9 +42,17 @@ export abstract class Deployment {
   /** For each index entry, the number of its writes that no process has seen acknowledged. */
   readonly unacknowledged = new Map<RecordKey, number>();
   onStaged: (change: StagedChange, isWithdrawn: boolean) => void = () => {};
+  /** Is called with each violation of I39. */
+  onViolation: (problem: string) => void = () => {};
+  private checker: DeferredChecker | null = null;
   private interruption: { writesLeft: number; readonly act: () => void } | null = null;
   /** The callers that wait for the running sequencer to exit, or `null` if none is running. */
   private exitListeners: (() => void)[] | null = null;
+
+  /** True if the last sequencer has reported a write that only an intent has made durable. */
+  get hasDeferredWrites(): boolean {
+    return this.checker?.hasDeferred === true;
+  }
 
   /** Resolves to a process, in which the caller can act until its next `await` of anything else. */
   abstract enter(): Promise<BulkProcess>;
@@ -91,8 +101,15 @@ export abstract class Deployment {
     for (const listener of listeners) listener();
   }
 
-  /** Counts the requests of a sequencer that is starting. */
-  protected onSequencerStart(client: SequencerClient): void {
+  /**
+   * Counts and checks the requests of a sequencer that is starting.
+   *
+   * @param itemsOf Returns the sequencer once it exists. Its recovery writes before its first commit.
+   */
+  protected onSequencerStart(client: SequencerClient, itemsOf: () => OwnItems | null): void {
+    const checker = new DeferredChecker(client, (problem) => this.onViolation(problem));
+    let observed: OwnItems | null = null;
+    this.checker = checker;
     this.exitListeners = [];
     const reads = ['startGet', 'startRange', 'startCount', 'startScan'] as const;
     for (const name of reads) {
@@ -105,15 +122,24 @@ export abstract class Deployment {
     }
     const startPut = client.startPut.bind(client);
     const counted: typeof startPut = (partition, key, write, settings, onDone, onFailed) => {
+      if (observed === null) {
+        observed = itemsOf();
+        observed?.observeWrites(checker.onWrite);
+      }
+      const endPut = 'record' in write ? checker.beginPut(key, write) : null;
       this.countUnacknowledged(key, 1);
       const onAcknowledged: typeof onDone = (result) => {
         const { interruption } = this;
+        endPut?.(true);
         this.countUnacknowledged(key, -1);
         if (interruption !== null && --interruption.writesLeft === 0)
           queueMicrotask(interruption.act);
         onDone(result);
       };
-      return startPut(partition, key, write, settings, onAcknowledged, onFailed);
+      return startPut(partition, key, write, settings, onAcknowledged, (error) => {
+        endPut?.(false);
+        onFailed(error);
+      });
     };
     Object.assign(client, { startPut: counted });
   }

@@ -44,6 +44,8 @@ const WRITE_COUNT_MAX = 14;
 /** After a crash, the last sessions wait a little for the caches to become usable. */
 const SETTLE_COUNT_MAX = 10;
 const SETTLE_MS = 200;
+/** Garbage collection allows for a minute of clock skew before it removes an item. */
+const COLLECTION_MS = 70_000;
 const SHORT_TTL_MS = 300;
 /** No simulated clock is far enough ahead to reach this TTL. */
 const LONG_TTL_MS = 100 * 86_400_000;
@@ -78,7 +80,16 @@ export class RangeWorkload implements Workload {
       return true;
     };
     const isRead = (query: RangeQuery) => async () => (await this.read(query)) !== undefined;
-    return [isRead(listOf()), play, isRead(getManyOf(KEYS)), () => this.compareWithNodes()];
+    const replay = this.options.awaitsCollection
+      ? [() => this.leaveIntent(), isRead(listOf())]
+      : [];
+    return [
+      isRead(listOf()),
+      play,
+      ...replay,
+      isRead(getManyOf(KEYS)),
+      () => this.compareWithNodes(),
+    ];
   }
 
   check(): void {
@@ -108,13 +119,27 @@ export class RangeWorkload implements Workload {
 
   // ---------------------------------------------------------------------------------------- Writes
 
-  private async write(): Promise<void> {
+  /** Crashes right after a delete, so that an intent with the item's old value outlives a round of garbage collection. */
+  private async leaveIntent(): Promise<boolean> {
+    const { deployment, random, time } = this.options;
+    const keys = random.shuffle(KEYS).slice(0, 3);
+    await this.write('transaction', keys);
+    await Promise.all([this.write('delete', [keys[0]!]), this.write('set', [keys[1]!])]);
+    deployment.crash(null);
+    await time.sleep(COLLECTION_MS);
+    return true;
+  }
+
+  /** @param givenKeys A transaction deletes none of these. By default, the kind and the keys are random. */
+  private async write(givenKind?: string, givenKeys?: readonly string[]): Promise<void> {
     const { deployment, random } = this.options;
     const own = await deployment.enter();
-    const kind = random.pick(['set', 'set', 'setMany', 'delete', 'transaction', 'transaction']);
+    const kind =
+      givenKind ?? random.pick(['set', 'set', 'setMany', 'delete', 'transaction', 'transaction']);
     const idle = random.shuffle(KEYS).filter((key) => !this.busy.has(key));
-    const keys = idle.slice(0, kind === 'transaction' ? 1 + random.int(3) : 1);
-    const isDeleted = () => kind === 'delete' || (kind === 'transaction' && random.chance(0.25));
+    const keys = givenKeys ?? idle.slice(0, kind === 'transaction' ? 1 + random.int(3) : 1);
+    const isDeleted = () =>
+      kind === 'delete' || (kind === 'transaction' && !givenKeys && random.chance(0.25));
     const values = keys.map(() => (isDeleted() ? null : this.drawValue()));
     const stored = values.map((value) => value && this.storedValueOf(value));
     const names = keys.map((key, at) => `${key}=${values[at] ? `v${values[at].id}` : 'nothing'}`);

@@ -5,6 +5,8 @@
  * (I35, `unique-workload.ts`), and the rules of a client's calls (I36, `rules-workload.ts`). These calls use promises, and `runSeed` is synchronous, so `ringlet sim` runs
  * each workload afterward in a separate cluster (`play-workload.ts`).
  *
+ * Every workload also checks intents and deferred writes (I39, `deferred-checker.ts`).
+ *
  * The last workload checks the latency of unrelated calls (I37, `bystander-workload.ts`). Random faults would
  * distort that latency, so it takes only the seed from the plan.
  *
@@ -14,6 +16,7 @@
 import { Prng } from '../../core/base/prng.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
 import { messageOf } from '../../core/errors.ts';
+import { checkCollected, DEFERRED_CHECKER } from '../checkers/deferred-checker.ts';
 import type { FaultModel } from '../faults/fault-model.ts';
 import { itemCacheOf } from '../plan/item-cache.ts';
 import { mapSessionsOf, mapTimeoutOf, queuedSyncMsOf } from '../plan/map-limits.ts';
@@ -29,7 +32,7 @@ import {
 } from '../swarm/run-seed.ts';
 import { SwarmProbe } from '../swarm/swarm-probe.ts';
 import { VirtualTime } from '../virtual-time.ts';
-import { joinObservers } from '../world/observers.ts';
+import { joinObservers, type WorldObserver } from '../world/observers.ts';
 import { World } from '../world/world.ts';
 import { timeOf } from './bulk-time.ts';
 import { drawScenario } from './bystander-scenario.ts';
@@ -51,7 +54,7 @@ import { WorldDeployment } from './world-deployment.ts';
 
 /** True if the violations of a checker come from a bulk run. */
 export function isBulkChecker(checker: string): boolean {
-  return RUNS.some(([name]) => name === checker);
+  return checker === DEFERRED_CHECKER || RUNS.some(([name]) => name === checker);
 }
 
 export type BulkReport = Pick<SeedReport, 'violation' | 'fingerprint' | 'sometimes'>;
@@ -68,6 +71,7 @@ const LINE_COUNT_MAX = 24;
  */
 const REPORTED = [
   /^(bulk|history|holds|isolation|pipeline|ranges|reservations|row cache|rules|unique): /,
+  /^tombstone GC: an intent /,
   /^(client|coordinator): .*\ba (direct )?count\b/,
 ];
 
@@ -122,10 +126,10 @@ async function runWorkload(
   const probe = new SwarmProbe(random.split('probe'), plan.buggify);
   const lines: string[] = [];
   let violation: Violation | null = null;
-  const report = (message: string, timeline: readonly string[] = []) => {
+  const report = (message: string, timeline: readonly string[] = [], name = checker) => {
     const story = [...lines.slice(-LINE_COUNT_MAX), ...timeline];
     violation ??= {
-      checker,
+      checker: name,
       message,
       step: world.stepCount,
       timeMs: world.nowMs,
@@ -148,7 +152,13 @@ async function runWorkload(
     onModelExceeded: () => {},
     onWrongOpen: report,
   });
-  const observer = joinObservers([faults.observer, hooks.observer]);
+  const onViolation = (problem: string | null): void => {
+    if (problem !== null) report(problem, [], DEFERRED_CHECKER);
+  };
+  const collections: WorldObserver = {
+    onCommitted: (_, puts) => onViolation(checkCollected(world, puts)),
+  };
+  const observer = joinObservers([faults.observer, collections, hooks.observer]);
   const world: World = new World({ ...worldOptionsOf(plan), probe, observer });
   hooks.onWorld?.(world);
   faults.attach(world);
@@ -167,11 +177,13 @@ async function runWorkload(
     ignoresFaults: random.chance(0.75),
     onEnded: () => virtual.recordCompletion(),
   });
+  deployment.onViolation = onViolation;
   const options: WorkloadOptions = {
     ...shared,
     deployment,
     variants: variantsOf(plan.seed, random),
     keyType: keyTypeOfSeed(plan.seed),
+    awaitsCollection: plan.awaitsCollection,
     cacheBytes: cache.itemCache!.bytesMax,
     report,
     sometimes: (id, condition) => probe.sometimes(id, condition),

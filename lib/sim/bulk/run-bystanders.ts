@@ -2,6 +2,7 @@
 import { Prng } from '../../core/base/prng.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { messageOf } from '../../core/errors.ts';
+import { DEFERRED_CHECKER } from '../checkers/deferred-checker.ts';
 import { RecordedWorld } from '../recorded-world.ts';
 import type { RunHooks, SeedReport } from '../swarm/run-seed.ts';
 import { SwarmProbe } from '../swarm/swarm-probe.ts';
@@ -47,6 +48,10 @@ export async function runBystanders(
     probe: { sometimes: () => {}, buggify: () => false },
     onEnded: () => virtual.recordCompletion(),
   });
+  let deferredProblem: string | null = null;
+  deployment.onViolation = (problem) => {
+    deferredProblem ??= problem;
+  };
   const workload = new BystanderWorkload(scenario, { deployment, time, random, log });
   let message: string | null;
   try {
@@ -59,7 +64,8 @@ export async function runBystanders(
   const { stepCount: step, nowMs: timeMs, fingerprint } = world;
   const { heldCount } = workload;
   probe.sometimes('bystanders: a disturbance holds up calls', heldCount > 0);
-  const violation =
-    message === null ? null : { checker: BYSTANDER_CHECKER, message, step, timeMs, story };
+  const checker = deferredProblem === null ? BYSTANDER_CHECKER : DEFERRED_CHECKER;
+  message = deferredProblem ?? message;
+  const violation = message === null ? null : { checker, message, step, timeMs, story };
   return { violation, fingerprint, sometimes: Object.fromEntries(probe.counts), heldCount };
 }

@@ -75,9 +75,10 @@ export class WorldDeployment extends Deployment {
 
   /** Crashes the process together with its nodes. */
   crash(missing?: ActorAddress | null): void {
-    const { random, log } = this.options;
+    const { random, log, probe } = this.options;
     const nodes = this.upNodes;
     log('the process crashes');
+    probe?.sometimes('bulk: a process crashes with deferred writes', this.hasDeferredWrites);
     this.process.kill();
     this.onSequencerExit();
     this.act((world) => {
@@ -124,7 +125,7 @@ export class WorldDeployment extends Deployment {
       onClient: (client) => {
         if (this.options.ignoresFaults)
           Object.assign(client, { mayRecall: () => true, mayRecallRange: () => true });
-        this.onSequencerStart(client);
+        this.onSequencerStart(client, () => started.sequencer);
       },
       onStaged: (...change) => {
         if (this.process === started) this.onStaged(...change);

@@ -41,6 +41,7 @@
  * | I36 | A client's calls on an item take effect in their order, and a caller that gives up affects no other. Errors end within two timeouts after a stall, and `close()` settles every call. | in a separate run with faults | `lib/sim/checkers/call-order.ts`, `lib/sim/bulk/rules-workload.ts` |
  * | I37 | While an outage, an import, a hot key, a backfill or an idle callback holds up some calls, calls on other healthy items keep their latency. | in a separate run without random faults | `lib/sim/bulk/bystander-workload.ts` |
  * | I38 | Every call of another thread or process ends by its deadline, and one that has failed with a definite error is never applied. | on the real host, while the host is frozen | `test/helpers/real-host/deadline-workload.ts` |
+ * | I39 | A commit is reported only when it is durable, and the overlay has its writes until they are stored. Its intent outlives those writes, and keeps its items from being garbage-collected. | in the separate runs of maps | `lib/sim/checkers/deferred-checker.ts` |
  */
 import { isBucketKey } from '../../core/base/address.ts';
 import { decodeVersionSet } from '../../core/clock/version-set.ts';

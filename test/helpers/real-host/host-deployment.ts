@@ -345,7 +345,7 @@ export class HostDeployment extends Deployment {
     this.clients.push(client);
     if (plan.ignoresFaults)
       Object.assign(client, { mayRecall: () => true, mayRecallRange: () => true });
-    this.onSequencerStart(client);
+    this.onSequencerStart(client, () => host.clients.items);
     this.onHost(host);
     const successor = [...this.applications].find((one) => one.process === process && one.cluster);
     if (successor !== undefined)

@@ -23,6 +23,7 @@ import {
 import { keyTypeOfSeed, variantsOf } from '../../../lib/sim/bulk/query-variants.ts';
 import { type BulkReport, runSelected } from '../../../lib/sim/bulk/run-bulk-seed.ts';
 import type { WorkloadOptions } from '../../../lib/sim/bulk/workload.ts';
+import { DEFERRED_CHECKER } from '../../../lib/sim/checkers/deferred-checker.ts';
 import type { Violation } from '../../../lib/sim/swarm/run-seed.ts';
 import { SwarmProbe } from '../../../lib/sim/swarm/swarm-probe.ts';
 import { loadInlineHost } from '../../../workers/internal.ts';
@@ -174,9 +175,9 @@ async function run(
     lines.push(`${loop.nowMs.toFixed(3)} ms  ${line}`);
     trace?.(lines.at(-1)!);
   };
-  const report = (message: string, timeline: readonly string[] = []): void => {
+  const report = (message: string, timeline: readonly string[] = [], name = checker): void => {
     const story = [JSON.stringify(plan), ...lines.slice(-LINE_COUNT_MAX), ...timeline];
-    over.resolve({ checker, message, step: 0, timeMs: loop.nowMs, story });
+    over.resolve({ checker: name, message, step: 0, timeMs: loop.nowMs, story });
   };
   const onError = (error: unknown): void => {
     // The callbacks of a killed process still run, and may find its stores closed.
@@ -191,12 +192,14 @@ async function run(
     report,
     random: random.split('processes'),
   });
+  deployment.onViolation = (problem) => report(problem, [], DEFERRED_CHECKER);
   const { machine } = deployment;
   const { loop } = machine;
   const scene: Scene = {
     ...{ deployment, probe, random, log, report, time: deployment.clock },
     requestTimeoutMs: plan.cluster.requestTimeoutMs,
     cacheBytes: plan.cacheBytes,
+    awaitsCollection: false,
     variants: variantsOf(plan.cluster.seed!, random),
     keyType: keyTypeOfSeed(plan.cluster.seed!),
     sometimes: (id, condition) => probe.sometimes(id, condition),
