@@ -1,12 +1,14 @@
 /** The client that the disturbances and the bystanders share. It has the public API of maps, and finds keys by their availability. */
-import { mapPrefix, type PartitionId } from '../../core/base/address.ts';
+import { indexPrefix, mapPrefix, type PartitionId } from '../../core/base/address.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { ClusterMap } from '../../maps/api/public/cluster-map.ts';
+import { NodeReads } from '../../maps/api/reads/node-reads.ts';
 import { MapAccess } from '../../maps/api/transactions/map-access.ts';
+import { encodedStart } from '../../maps/contract/format/entry-keys.ts';
 import type { MapEnvironment } from '../../maps/contract/store/map-environment.ts';
 import type { Outage } from './outage.ts';
 
-/** Only the items of a backfill have a `rank`, so no other write needs the partition of an index entry. */
+/** Only a write with a `rank` needs the partition of an index entry. */
 export type Counter = { readonly count: number; readonly rank?: number };
 export type Counters = ClusterMap<Counter>;
 
@@ -20,6 +22,7 @@ export class BystanderClient extends MapAccess {
   protected readonly mapEnvironment: MapEnvironment;
   private readonly ring: Ring;
   private readonly outage: Outage;
+  private entryPrefix = '';
   private keyCount = 0;
 
   constructor(environment: MapEnvironment, ring: Ring, outage: Outage) {
@@ -37,6 +40,26 @@ export class BystanderClient extends MapAccess {
   /** Returns unused keys that have a majority of their replicas on the nodes of the outage. */
   unavailableKeys(map: Counters, count: number): string[] {
     return this.newKeys(map, count, 'item', 2);
+  }
+
+  /** Opens the map in which {@link healthyRank} locates entries, and waits until its index is complete. */
+  async indexedMap(name: string): Promise<Counters> {
+    const map = this.map<Counter>(name, { indexes: { byRank: 'rank' } });
+    await map.count({ index: 'byRank' });
+    const { settings } = new NodeReads(this.mapEnvironment);
+    const [index] = await this.mapEnvironment.items.indexes.define(name, [], settings);
+    this.entryPrefix = indexPrefix(name, index!.id);
+    return map;
+  }
+
+  /** Returns an unused value whose index entry has no replica on the nodes of the outage. */
+  healthyRank(): number {
+    const { keyBytesMax } = this.mapEnvironment.limits;
+    for (;;) {
+      const rank = this.keyCount++;
+      const entry = this.entryPrefix + encodedStart(rank, () => 'rank', keyBytesMax);
+      if (this.outage.affectedCountOf(partitionOf(this.ring, entry)) === 0) return rank;
+    }
   }
 
   private newKeys(map: Counters, count: number, prefix: string, affectedCount: number): string[] {

@@ -54,10 +54,11 @@ function drawSizes(random: Prng): Record<string, number> {
       random.pick([...Map.groupBy(candidates, ({ name }) => name.split(':')[0]).values()]),
     );
   const first = pick(DISTURBANCES);
-  // A run has one kind of outage, and a map can have only one backfill of an index.
+  // A run has one kind of outage, and a map can have only one backfill of an index. Most disturbances need the intents.
   const partners = DISTURBANCES.filter(
-    ({ outage }) =>
-      !outage || !first.outage || (outage === first.outage && outage !== 'stalled disks'),
+    ({ outage, hitsIntents }) =>
+      hitsIntents === first.hitsIntents &&
+      (!outage || !first.outage || (outage === first.outage && outage !== 'stalled disks')),
   );
   const drawn = random.chance(PAIR_RATE) ? [first, pick(partners)] : [first];
   return Object.fromEntries(drawn.map(({ name }) => [name, between(random, SIZE_MIN, SIZE_MAX)]));

@@ -6,7 +6,8 @@
  * then end, and those on healthy items must succeed.
  *
  * The two measurements must be comparable. The cluster therefore has default limits, no random faults and fsyncs of a
- * constant duration, and an outage begins before the first measurement.
+ * constant duration, and an outage begins before the first measurement. In that measurement, no bystander may take much
+ * longer than a set, although a transaction has written its items just before the outage.
  */
 
 import { BystanderClient, type Counter } from './bystander-client.ts';
@@ -54,20 +55,26 @@ export class BystanderWorkload {
     const { deployment, time, random, log } = this.options;
     const own = await deployment.reserve();
     const outageKind = disturbances.find(({ outage }) => outage !== undefined)?.outage ?? null;
-    const outage = new Outage(deployment, own.environment.replication.n, outageKind, random);
+    const hitsIntents = disturbances.some((one) => one.hitsIntents === true);
+    const { n } = own.environment.replication;
+    const outage = new Outage(deployment, n, outageKind, hitsIntents, random);
     const client = new BystanderClient(own.environment, deployment.ring, outage);
     const map = client.map<Counter>('disturbed');
-    const bystanders = new Bystanders(client, [map, client.map<Counter>('other')], time);
+    const other = await client.indexedMap('other');
+    const bystanders = new Bystanders(client, [map, other], time, outage);
     const calls = new DisturbingCalls();
     const waitFor = (ended: Promise<unknown>, limitMs: number): Promise<unknown> =>
       Promise.race([ended, time.sleep(limitMs)]);
     log(`scenario ${JSON.stringify({ nodes, partitions, syncMs, readCache, isRemote, delayMs })}`);
-    await bystanders.reset();
+    const unavailable = outageKind === null ? [] : client.unavailableKeys(map, 1);
+    await bystanders.create(unavailable.map((key) => [map, key]));
     await outage.start();
     await own.enter();
     log(`the bystanders start without a disturbance (outage: ${outageKind ?? 'none'})`);
     const baseline = await bystanders.start();
     await baseline.ended;
+    const slow = slowCallOf(baseline.measurements);
+    if (slow !== null) return slow;
     await bystanders.reset();
 
     log(`the run continues with ${this.title}`);
@@ -95,14 +102,27 @@ export class BystanderWorkload {
   }
 }
 
+function commitMsOf(baseline: readonly Measurement[]): number {
+  return Math.max(
+    ...baseline.filter(({ kind }) => kind === 'set').map(({ latencyMs }) => latencyMs),
+  );
+}
+
+/** Describes a bystander that the outage alone has delayed, for example by way of the intent that has created its items. */
+function slowCallOf(baseline: readonly Measurement[]): string | null {
+  const commitMs = commitMsOf(baseline);
+  const slow = baseline.find(({ latencyMs }) => latencyMs > SLACK_MS + 4 * commitMs);
+  if (slow === undefined) return null;
+  const { kind, map, latencyMs } = slow;
+  return `the ${kind} in the map "${map}" took ${latencyMs.toFixed(0)} ms before the disturbance, but a set took ${commitMs.toFixed(0)} ms`;
+}
+
 /** Describes each bystander that has failed or was late. */
 function lateCallsOf(
   baseline: readonly Measurement[],
   disturbed: readonly Measurement[],
 ): string[] {
-  const commitMs = Math.max(
-    ...baseline.filter(({ kind }) => kind === 'set').map(({ latencyMs }) => latencyMs),
-  );
+  const commitMs = commitMsOf(baseline);
   return disturbed.flatMap(({ kind, map, latencyMs, error }, index) => {
     const before = baseline[index]!;
     const call = `the ${kind} in the map "${map}"`;

@@ -2,21 +2,17 @@
 import type { HostTime } from '../../core/base/time.ts';
 import { messageOf } from '../../core/errors.ts';
 import { type BystanderClient, type Counters, increment, ZERO } from './bystander-client.ts';
+import type { Outage } from './outage.ts';
 
 type Call = (map: Counters, a: string, b: string, client: BystanderClient) => Promise<unknown>;
 
-const CALLS: Readonly<Record<string, Call>> = {
+/** These calls write several items, and therefore need the partition of the intents. */
+const TRANSACTIONS: Readonly<Record<string, Call>> = {
   'callback transaction': (map, a, b, client) =>
     client.transaction(async (tx) => {
       await tx.map(map).update(a, increment);
       await tx.map(map).set(b, ZERO);
     }),
-  snapshot: (map, a, _, client) => client.snapshot((view) => view.map(map).get(a)),
-  get: (map, a) => map.get(a),
-  getMany: (map, a, b) => map.getMany([a, b]),
-  set: (map, a) => map.set(a, ZERO),
-  update: (map, a) => map.update(a, increment),
-  delete: (map, a) => map.delete(a),
   'transaction on known keys': (map, a, b, client) =>
     client.transaction(
       [
@@ -25,6 +21,22 @@ const CALLS: Readonly<Record<string, Call>> = {
       ],
       ([one, other]) => [increment(one), increment(other)],
     ),
+};
+
+const TTL_MS = 3_600_000;
+
+const CALLS: Readonly<Record<string, Call>> = {
+  ...TRANSACTIONS,
+  'transaction on one item': (map, a, _, client) =>
+    client.transaction((tx) => tx.map(map).update(a, increment)),
+  snapshot: (map, a, _, client) => client.snapshot((view) => view.map(map).get(a)),
+  get: (map, a) => map.get(a),
+  getMany: (map, a, b) => map.getMany([a, b]),
+  set: (map, a) => map.set(a, ZERO),
+  'set with a TTL': (map, a) => map.set(a, ZERO, { ttlMs: TTL_MS }),
+  'set with a rank': (map, a, _, client) => map.set(a, { count: 0, rank: client.healthyRank() }),
+  update: (map, a) => map.update(a, increment),
+  delete: (map, a) => map.delete(a),
   'set followed by a get': (map, a) => Promise.all([map.set(a, ZERO), map.get(a)]),
 };
 
@@ -50,16 +62,28 @@ export class Bystanders {
   private readonly time: HostTime;
   private readonly calls: readonly { kind: string; map: Counters; keys: string[] }[];
 
-  constructor(client: BystanderClient, maps: readonly Counters[], time: HostTime) {
+  constructor(client: BystanderClient, maps: readonly Counters[], time: HostTime, outage: Outage) {
+    const kinds = Object.keys(CALLS).filter(
+      (kind) => !(outage.hitsIntents && kind in TRANSACTIONS),
+    );
     this.client = client;
     this.time = time;
     this.calls = maps.flatMap((map) =>
-      Object.keys(CALLS).map((kind) => ({
+      kinds.map((kind) => ({
         kind,
         map,
         keys: client.healthyKeys(map, 2, 'bystander'),
       })),
     );
+  }
+
+  /**
+   * Stores the items in one transaction. If an outage starts right afterward, their writes are still deferred, and the
+   * intent stays for as long as that outage affects it or one of the `others`.
+   */
+  async create(others: readonly (readonly [Counters, string])[]): Promise<void> {
+    const own = this.calls.flatMap(({ map, keys }) => keys.map((key) => [map, key] as const));
+    await this.client.transaction([...own, ...others], (items) => items.map(() => ZERO));
   }
 
   /** Stores the items, so that every round finds them in the same state. */

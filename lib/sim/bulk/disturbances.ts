@@ -27,6 +27,8 @@ export interface Disturbance {
   readonly name: string;
   /** The outage that begins before the bystanders are first measured. */
   readonly outage?: OutageKind;
+  /** True if that outage takes the majority of the intents' partition. */
+  readonly hitsIntents?: boolean;
   /** The duration of an fsync on all nodes, if the disturbance needs slow disks. */
   readonly syncMs?: number;
   /** Starts the calls. The delay of the bystanders begins when it has returned or resolved. */
@@ -84,7 +86,33 @@ const DURING_OUTAGE: Readonly<Record<string, Start>> = {
   },
 };
 
+/** These transactions wait for the partition of the intents, although all of their items are healthy. */
+const WITHOUT_INTENTS: Readonly<Record<string, Start>> = {
+  'transactions on known keys': ({ client, map, size, mustEnd }) =>
+    times(size, () => {
+      const items = client.healthyKeys(map, 2).map((key) => [map, key] as const);
+      mustEnd(client.transaction(items, (counters) => counters.map((one) => increment(one))));
+    }),
+  'callback transactions': ({ client, map, size, mustEnd }) =>
+    times(size, () => {
+      const keys = client.healthyKeys(map, 2);
+      mustEnd(
+        client.transaction((tx) =>
+          Promise.all(keys.map((key) => tx.map(map).update(key, increment))),
+        ),
+      );
+    }),
+};
+
 export const DISTURBANCES: readonly Disturbance[] = [
+  ...(['frozen', 'split'] as const).flatMap((outage) =>
+    Object.entries(WITHOUT_INTENTS).map(([calls, start]) => ({
+      name: `intents: ${outage}, ${calls}`,
+      outage,
+      hitsIntents: true,
+      start,
+    })),
+  ),
   ...(['frozen', 'split'] as const).flatMap((outage) =>
     Object.entries(DURING_OUTAGE).map(([calls, start]) => ({
       name: `${outage}: ${calls}`,

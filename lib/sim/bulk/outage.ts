@@ -1,7 +1,6 @@
 /**
- * An outage of two nodes that hold the majority of some partitions.
- *
- * Invariant: the partition of the intent records stays available, because every commit of several items needs it.
+ * An outage of two nodes that hold the majority of some partitions. Every commit of several items needs the partition
+ * of the intents, so an outage either takes its majority on purpose, or affects none of its replicas.
  */
 
 import { type ActorAddress, INTENT_PREFIX, type PartitionId } from '../../core/base/address.ts';
@@ -18,6 +17,7 @@ export type OutageKind = 'frozen' | 'split' | 'stalled disks';
 export const STALLED_SYNC_MS = 2_500;
 
 export class Outage {
+  readonly hitsIntents: boolean;
   private readonly deployment: Deployment;
   private readonly replicationFactor: number;
   private readonly kind: OutageKind | null;
@@ -28,16 +28,22 @@ export class Outage {
     deployment: Deployment,
     replicationFactor: number,
     kind: OutageKind | null,
+    hitsIntents: boolean,
     random: Prng,
   ) {
     const { ring } = deployment;
     this.deployment = deployment;
     this.replicationFactor = replicationFactor;
     this.kind = kind;
+    this.hitsIntents = hitsIntents;
     if (kind === null) return;
-    const spared = this.replicasOf(partitionOf(ring, INTENT_PREFIX));
+    const holders = this.replicasOf(partitionOf(ring, INTENT_PREFIX));
+    if (hitsIntents) {
+      this.nodes = random.shuffle(holders).slice(0, 2);
+      return;
+    }
     const pairs = Array.from({ length: ring.partitionCount }, (_, partition) =>
-      this.replicasOf(partition as PartitionId).filter((node) => !spared.includes(node)),
+      this.replicasOf(partition as PartitionId).filter((node) => !holders.includes(node)),
     ).filter((nodes) => nodes.length >= 2);
     assert(pairs.length > 0, 'some partition has a majority on nodes that store no intent records');
     this.nodes = random.pick(pairs).slice(0, 2);
