@@ -44,8 +44,9 @@ const WRITE_COUNT_MAX = 14;
 /** After a crash, the last sessions wait a little for the caches to become usable. */
 const SETTLE_COUNT_MAX = 10;
 const SETTLE_MS = 200;
-/** Garbage collection allows for a minute of clock skew before it removes an item. */
-const COLLECTION_MS = 70_000;
+/** Garbage collection allows for a minute of clock skew, so a delete with an earlier time is due at once. */
+const SET_BACK_MS = 70_000;
+const COLLECTION_MS = 5_000;
 const SHORT_TTL_MS = 300;
 /** No simulated clock is far enough ahead to reach this TTL. */
 const LONG_TTL_MS = 100 * 86_400_000;
@@ -80,15 +81,13 @@ export class RangeWorkload implements Workload {
       return true;
     };
     const isRead = (query: RangeQuery) => async () => (await this.read(query)) !== undefined;
-    const replay = this.options.awaitsCollection
-      ? [() => this.leaveIntent(), isRead(listOf())]
-      : [];
+    const replay = [() => this.leaveIntent(), isRead(listOf())];
     return [
       isRead(listOf()),
       play,
-      ...replay,
       isRead(getManyOf(KEYS)),
       () => this.compareWithNodes(),
+      ...replay,
     ];
   }
 
@@ -124,8 +123,10 @@ export class RangeWorkload implements Workload {
     const { deployment, random, time } = this.options;
     const keys = random.shuffle(KEYS).slice(0, 3);
     await this.write('transaction', keys);
-    await Promise.all([this.write('delete', [keys[0]!]), this.write('set', [keys[1]!])]);
+    deployment.setClockBack(SET_BACK_MS);
+    await this.write('delete', [keys[0]!]);
     deployment.crash(null);
+    deployment.setClockBack(0);
     await time.sleep(COLLECTION_MS);
     return true;
   }

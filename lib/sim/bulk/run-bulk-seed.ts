@@ -183,7 +183,6 @@ async function runWorkload(
     deployment,
     variants: variantsOf(plan.seed, random),
     keyType: keyTypeOfSeed(plan.seed),
-    awaitsCollection: plan.awaitsCollection,
     cacheBytes: cache.itemCache!.bytesMax,
     report,
     sometimes: (id, condition) => probe.sometimes(id, condition),

@@ -13,8 +13,6 @@ export interface WorkloadOptions {
   readonly requestTimeoutMs: number;
   /** The size of the sequencer's caches. */
   readonly cacheBytes: number;
-  /** True if the run may stay idle for as long as garbage collection takes. */
-  readonly awaitsCollection: boolean;
   readonly sometimes: Probe['sometimes'];
   readonly report: (problem: string, timeline?: readonly string[]) => void;
   /** Draws the variants of the queries (`query-variants.ts`), or is `null` if the run has none. */

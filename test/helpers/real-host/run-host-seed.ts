@@ -199,7 +199,6 @@ async function run(
     ...{ deployment, probe, random, log, report, time: deployment.clock },
     requestTimeoutMs: plan.cluster.requestTimeoutMs,
     cacheBytes: plan.cacheBytes,
-    awaitsCollection: false,
     variants: variantsOf(plan.cluster.seed!, random),
     keyType: keyTypeOfSeed(plan.cluster.seed!),
     sometimes: (id, condition) => probe.sometimes(id, condition),

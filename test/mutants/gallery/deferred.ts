@@ -1,6 +1,6 @@
 /** Mutants of intents, deferred writes and the overlay, all of which a random sweep must detect. */
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
-import { busyMap } from '../map-plans.ts';
+import { busyMap, fullDisks } from '../map-plans.ts';
 import { type Mutant, sweptOnHost } from '../mutant.ts';
 
 const committer = 'lib/maps/sequencer/commit/committer.ts';
@@ -19,7 +19,8 @@ const lossy: Partial<Plan> = {
   durationMs: 4_000,
 };
 
-const collecting: Partial<Plan> = { ...busyMap, awaitsCollection: true };
+/** A write is in flight for longer than the next one is deferred. */
+const slowDisks: Partial<Plan> = { ...busyMap, syncMs: 20 };
 
 /** @param checkers The invariants that may detect the bug. Those other than I39 also select the workloads. */
 function swept(
@@ -55,7 +56,7 @@ export const deferredMutants: readonly Mutant[] = [
     'commit-in-doubt-is-reported',
     'a commit in doubt is reported without storing its intent again',
     ['I39', 'I34'],
-    { ...lossy, timeoutMs: 100, loss: 0.4 },
+    { ...fullDisks, faultsPerSecond: 8 },
     [committer, '      yield* intent.store(settings);\n'],
   ),
   swept('get-ignores-overlay', 'a get misses a deferred write', ['I33', 'I34'], busyMap, [
@@ -135,7 +136,7 @@ export const deferredMutants: readonly Mutant[] = [
     'older-write-ends-deferral',
     'a deferred write leaves the overlay when a majority has an older one',
     ['I39', 'I34', 'I33'],
-    lossy,
+    slowDisks,
     [deferred, ' || one.write.sequenceNumber > sequenceNumber'],
   ),
   swept(
@@ -149,21 +150,24 @@ export const deferredMutants: readonly Mutant[] = [
       'deferred.add(location, write);',
     ],
   ),
-  swept(
-    'shared-intent-ignores-commits',
-    'an intent that several commits share waits only for the writes of the first',
-    ['I39', 'I33'],
-    busyMap,
-    [
-      log,
-      '    intent.applied.follow(applied);',
-      '    if (!mayJoin) intent.applied.follow(applied);',
-    ],
-  ),
+  {
+    ...sweptOnHost(
+      'shared-intent-ignores-commits',
+      'an intent that several commits share waits only for the writes of the first',
+      'I34',
+      {},
+      [
+        log,
+        '    intent.applied.follow(applied);',
+        '    if (!mayJoin) intent.applied.follow(applied);',
+      ],
+    ),
+    checkers: ['I39', 'I34'],
+  },
   swept(
     'intent-ignores-write-in-flight',
     'an intent is reused or removed while a write that a later one has replaced is in flight',
-    ['I39', 'I34', 'I33'],
+    ['I39', 'I34', 'I33', 'I35', 'I29'],
     lossy,
     [
       deferred,
@@ -175,7 +179,7 @@ export const deferredMutants: readonly Mutant[] = [
     'item-collected-before-intent',
     'a deleted item is garbage-collected while an intent has a value for it',
     ['I39', 'I33'],
-    collecting,
+    busyMap,
     [retention, 'isItemKey(key) && intended.has(key)', 'false'],
   ),
 ];
