@@ -1,13 +1,16 @@
-/** Mutants of intents, deferred writes and the overlay, all of which a random sweep must detect. */
+/** Mutants of intents, deferred writes and the overlay, most of which a random sweep must detect. */
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
 import { busyMap, fullDisks } from '../map-plans.ts';
-import { type Mutant, sweptOnHost } from '../mutant.ts';
+import { detectedIn, type Mutant, sweptOnHost } from '../mutant.ts';
 
 const committer = 'lib/maps/sequencer/commit/committer.ts';
 const deferred = 'lib/maps/sequencer/intents/deferred-writes.ts';
 const log = 'lib/maps/sequencer/intents/intent-log.ts';
 const overlay = 'lib/client/overlay.ts';
+const shares = 'lib/maps/sequencer/intents/partition-shares.ts';
 const retention = 'actors/replica/gc-retention.ts';
+
+const inOutage = detectedIn('sim/admission/deferred-outages');
 
 /** Writes overtake each other, and some need a retry. */
 const lossy: Partial<Plan> = {
@@ -55,7 +58,7 @@ export const deferredMutants: readonly Mutant[] = [
   swept(
     'commit-in-doubt-is-reported',
     'a commit in doubt is reported without storing its intent again',
-    ['I39', 'I34'],
+    ['I39', 'I34', 'I33', 'I35', 'I29'],
     { ...fullDisks, faultsPerSecond: 8 },
     [committer, '      yield* intent.store(settings);\n'],
   ),
@@ -181,5 +184,23 @@ export const deferredMutants: readonly Mutant[] = [
     ['I39', 'I33'],
     busyMap,
     [retention, 'isItemKey(key) && intended.has(key)', 'false'],
+  ),
+  detectedIn('sim/admission/bystanders')(
+    'indexed-write-needs-intents',
+    "a single indexed write uses an intent although the intents' partition is known to be unavailable",
+    'intents: frozen, callback',
+    [committer, '      options.isHealthy(options.intentPartition, settings) &&\n'],
+  ),
+  inOutage(
+    'partition-takes-all-room',
+    'the deferred writes of a silent partition take the room of all others',
+    'large values for a partition with stalled disks',
+    [shares, 'share === 0 || share < this.sizeMax - this.size', 'this.size < this.sizeMax'],
+  ),
+  inOutage(
+    'wait-for-room-keeps-its-place',
+    'the commits that wait for room in a silent partition fill the window of their client',
+    'small values for a partition with stalled disks',
+    [deferred, 'if (this.waiters.get(partition) !== waiters) return;', 'return;'],
   ),
 ];
