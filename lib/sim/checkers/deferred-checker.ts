@@ -4,7 +4,7 @@
  *
  * 1. A commit is reported only when a majority has its intent, or its only item.
  * 2. A write stays in the overlay until a majority has it or a later one.
- * 3. An intent is removed or overwritten only when its writes are stored and no longer in flight.
+ * 3. An intent is removed or overwritten only when its writes are stored, and its items are no longer in flight.
  * 4. An item is not garbage-collected while a stored intent has a value for it.
  *
  * The histories of I33 and I34 check that reads return the writes of the overlay.
@@ -12,7 +12,7 @@
 import { allKeys } from '../../client/bucket/scan.ts';
 import type { Overlay } from '../../client/overlay.ts';
 import type { SequencedWrite } from '../../client/request.ts';
-import { INTENT_PREFIX, type RecordKey } from '../../core/base/address.ts';
+import { INTENT_PREFIX, isIndexKey, type RecordKey } from '../../core/base/address.ts';
 import { decodeWrites, type IntentWrite } from '../../core/clock/intent-writes.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import { partitionOf } from '../../core/ring/ring.ts';
@@ -72,10 +72,11 @@ export class DeferredChecker {
   beginPut(key: RecordKey, write: SequencedWrite): (isAcknowledged: boolean) => void {
     const { sequenceNumber } = write;
     const intent = isInRange(allKeys.transactions, key) ? this.replaceIntent(key, write) : null;
-    // A read can write back the newest write of an item. No intent waits for that, because the item is locked.
-    const isRepeated = this.stored.get(key) === sequenceNumber;
-    const inFlight = isRepeated ? [] : (this.inFlight.get(key) ?? []);
-    if (!isRepeated) this.inFlight.set(key, inFlight);
+    // A read can write back the newest write of an item, and a backfill can write the same entry as a commit. Those
+    // requests look like deferred writes, but belong to no intent.
+    const mayBeUnrelated = isIndexKey(key) || this.stored.get(key) === sequenceNumber;
+    const inFlight = mayBeUnrelated ? [] : (this.inFlight.get(key) ?? []);
+    if (!mayBeUnrelated) this.inFlight.set(key, inFlight);
     inFlight.push(sequenceNumber);
     return (isAcknowledged) => {
       this.checkOverlay(key);
