@@ -71,7 +71,7 @@ import { watchMutants } from './gallery/watches.ts';
 import { zoneMutants } from './gallery/zones.ts';
 import type { Mutant } from './mutant.ts';
 
-/** The assertions of maps would stop a simulated run before its checkers could show that they detect the bug. */
+/** The assertions of maps, and I39, would stop a simulated run before its other checkers could show that they detect the bug. */
 function withoutAssertions(mutant: Mutant): Mutant {
   const { test, changes } = mutant;
   if (test !== undefined || !changes.some(({ file }) => file.startsWith('lib/maps/')))
@@ -81,7 +81,13 @@ function withoutAssertions(mutant: Mutant): Mutant {
     replace: 'if (!condition)',
     by: 'if (false)',
   };
-  return { ...mutant, changes: [...changes, disabled] };
+  const unchecked = {
+    file: 'lib/sim/bulk/deployment.ts',
+    replace: 'this.onViolation(problem)',
+    by: 'void problem',
+  };
+  const added = mutant.checkers.includes('I39') ? [disabled] : [disabled, unchecked];
+  return { ...mutant, changes: [...changes, ...added] };
 }
 
 export const gallery: readonly Mutant[] = [

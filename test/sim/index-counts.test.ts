@@ -167,6 +167,9 @@ test('a count repairs the entries of failed writes and failed removals', async (
   await failing(ENTRIES, () => map.delete('a'));
   t.is(await total(), 2);
   t.deepEqual(await count(), [2, 0]);
+  // Unlike a delete, a bulk call does not defer its removals.
+  await failing(ENTRIES, () => map.clear({ prefix: 'b' }));
+  t.is(await total(), 1);
 });
 
 test('a failed entry write has no effect if it arrives after the repair', async (t) => {

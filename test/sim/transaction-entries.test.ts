@@ -1,7 +1,7 @@
 /** Tests the index entries that a transaction lists in its intent, in virtual time. */
 
 import test, { type ExecutionContext } from 'ava';
-import type { Client } from '../../lib/client/client.ts';
+import type { Client, ClientPutResult } from '../../lib/client/client.ts';
 import { exportLines } from '../../lib/cluster/export.ts';
 import { type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
@@ -15,8 +15,8 @@ import { listOf } from '../helpers/runner/list-of.ts';
 type Row = { readonly n: number | number[] };
 /** The kinds of records: an intent, an index entry and an item. */
 type Kind = 'transaction' | 'index' | 'map';
-/** A `lost` write never completes, and the other two fail with a definite or an indefinite error. */
-type Fault = 'lost' | 'unavailable' | 'timeout';
+/** A `lost` write never completes, a `skipped` one succeeds without effect, and the other two fail with a definite or an indefinite error. */
+type Fault = 'lost' | 'skipped' | 'unavailable' | 'timeout';
 
 const DELAY_MS = 20;
 /** The time for which the items and entries of the last intent are deferred. */
@@ -49,6 +49,10 @@ async function open() {
       const fault = faults.get(kindOf(key));
       rounds.set(cluster.nowMs, (rounds.get(cluster.nowMs) ?? new Set()).add(kindOf(key)));
       if (fault === 'lost') return 0 as never;
+      if (fault === 'skipped') {
+        void cluster.sleep(1).then(() => onDone({ context: null } as ClientPutResult));
+        return 0 as never;
+      }
       state.inFlightCountMax = Math.max(state.inFlightCountMax, ++state.inFlightCount);
       const ending =
         <T>(end: (outcome: T) => void) =>
@@ -282,11 +286,13 @@ test('a replay neither shortens nor restores the entries that later writes have 
 });
 
 test('a count does not trust an entry that a replay restores after a clean shutdown', async (t) => {
-  const { cluster, process, map, write, keepIntents, restart, check } = await open();
+  const { cluster, process, map, write, fail, keepIntents, restart, check } = await open();
   await cluster.settle(write(2));
   keepIntents();
   await cluster.settle(map().set('b', { n: 3 }));
   await cluster.run(DEFERRAL_MS + DELAY_MS);
+  // Earlier releases did not wait for the removal of intents before they marked a shutdown as clean.
+  fail('transaction', 'skipped');
   await cluster.settle(process().items.close()!);
   // The nodes collect the tombstone of the entry while the intent is still stored.
   await cluster.run(300_000);
