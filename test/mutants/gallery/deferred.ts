@@ -155,17 +155,17 @@ export const deferredMutants: readonly Mutant[] = [
   ),
   {
     ...sweptOnHost(
-      'shared-intent-ignores-commits',
-      'an intent that several commits share waits only for the writes of the first',
-      'I34',
+      'shared-intent-omits-commits',
+      'an intent that several commits share lists only the writes of the first',
+      'I39',
       {},
       [
         log,
-        '    intent.applied.follow(applied);',
-        '    if (!mayJoin) intent.applied.follow(applied);',
+        'for (const write of writes) intent.writes.push(write);',
+        'if (!mayJoin) intent.writes.push(...writes);',
       ],
     ),
-    checkers: ['I39', 'I34'],
+    checkers: ['I39', 'I29', 'I35'],
   },
   swept(
     'intent-ignores-write-in-flight',

@@ -280,8 +280,8 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: replay,
-        replace: '    yield* all(groups[at]!',
-        by: '    progress.set(sequenceNumber, at + 1);\n    yield* all(groups[at]!',
+        replace: '    yield* all(\n',
+        by: '    progress.set(sequenceNumber, at + 1);\n    yield* all(\n',
       },
     ],
     test: { file: 'test/sim/large-transactions.test.ts', title: 'recovery resumes a replay' },
