@@ -12,7 +12,12 @@
 import { allKeys } from '../../client/bucket/scan.ts';
 import type { Overlay } from '../../client/overlay.ts';
 import type { SequencedWrite } from '../../client/request.ts';
-import { INTENT_PREFIX, isIndexKey, type RecordKey } from '../../core/base/address.ts';
+import {
+  type ActorAddress,
+  INTENT_PREFIX,
+  isIndexKey,
+  type RecordKey,
+} from '../../core/base/address.ts';
 import { decodeWrites, type IntentWrite } from '../../core/clock/intent-writes.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import { partitionOf } from '../../core/ring/ring.ts';
@@ -134,18 +139,18 @@ export function checkCollected(world: World, puts: readonly CommittedPut[]): str
       location.recordKey === key && write.value !== null && write.sequenceNumber <= sequenceNumber;
     const home = partitionOf(world.ring, INTENT_PREFIX);
     const replicas = world.preferenceLists.of(home, world.config.replication.n);
-    const holders = replicas.filter((node) =>
-      [...world.store(node).all()].some(
-        (stored) =>
-          isInRange(allKeys.transactions, stored.key) &&
-          stored.record instanceof Uint8Array &&
-          writesOf(stored.record).some(isOlder),
-      ),
-    );
+    const holders = replicas.filter((node) => intendedOn(world, node).some(isOlder));
     if (2 * holders.length > replicas.length)
       return `${describeKey(key)} is garbage-collected while an intent has a value for it`;
   }
   return null;
+}
+
+/** Returns the writes of the intents that a running node stores. */
+export function intendedOn(world: World, node: ActorAddress): IntentWrite[] {
+  return [...world.store(node).all()].flatMap(({ key, record }) =>
+    isInRange(allKeys.transactions, key) && record instanceof Uint8Array ? writesOf(record) : [],
+  );
 }
 
 function writesOf(intentRecord: Uint8Array): IntentWrite[] {

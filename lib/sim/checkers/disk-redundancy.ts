@@ -1,14 +1,21 @@
 /**
  * The disk redundancy checker (I24). While the host considers a disk safe to lose, the nodes on the
- * other disks must hold every acknowledged write. This guarantee covers keys that have a replica
+ * other disks must hold every acknowledged write, or its intent. This guarantee covers keys that have a replica
  * node on every disk.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
+import {
+  type ActorAddress,
+  INTENT_PREFIX,
+  type PartitionId,
+  type RecordKey,
+} from '../../core/base/address.ts';
 import { newestSequenceNumber } from '../../core/clock/sequenced-record.ts';
 import { decodeVersionSet } from '../../core/clock/version-set.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
+import { partitionOf } from '../../core/ring/ring.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import type { SharedRun } from './checked-run.ts';
+import { intendedOn } from './deferred-checker.ts';
 import { writeNames } from './timeline.ts';
 
 /** The acknowledged writes of a key that some nodes lack. */
@@ -47,12 +54,19 @@ function missingFromBuckets(run: SharedRun, nodes: readonly ActorAddress[]): Mis
 }
 
 function missingFromMap(run: SharedRun, nodes: readonly ActorAddress[]): MissingWrites | null {
-  const { plan, acknowledgedItems, model } = run;
+  const { world, plan, acknowledgedItems, model } = run;
   if (plan.n < plan.disks! || !plan.isWithinModel) return null;
+  if (!model.isIntact(partitionOf(world.ring, INTENT_PREFIX))) return null;
   for (const { recordKey: key, partition, sequenceNumber } of acknowledgedItems.values()) {
     if (!model.isIntact(partition)) continue;
     const records = recordsOn(run, nodes, partition, key);
     if (records.some((record) => newestSequenceNumber(record) >= sequenceNumber)) continue;
+    const hasIntent = (node: ActorAddress): boolean =>
+      intendedOn(world, node).some(
+        ({ location, write }) =>
+          location.recordKey === key && write.sequenceNumber >= sequenceNumber,
+      );
+    if (nodes.some(hasIntent)) continue;
     return { key, names: `the write with sequence number ${sequenceNumber}` };
   }
   return null;
