@@ -146,18 +146,25 @@ for (const syncMs of [0, 200]) {
 test.serial(
   'garbage collection retains a deleted item only while an intent has a value for it',
   async (t) => {
-    const { cluster, crash } = await open({ background: { collectMs: 100 } });
-    const hasRecord = () =>
+    const { cluster, crash } = await open({ background: { collectMs: 1000 } });
+    const hasRecord = (name: string) =>
       cluster.world.nodes.some((node) =>
-        [...cluster.world.store(node).all()].some(({ key }) => key.endsWith('key')),
+        [...cluster.world.store(node).all()].some(({ key }) => key.endsWith(name)),
       );
+    const collect = async (name: string) => {
+      for (let count = 0; count < 100 && hasRecord(name); count++) await cluster.run(5000);
+      t.false(hasRecord(name), name);
+    };
+    const other = cluster.map('other');
     // The other writes of the intent stay deferred, so it is not removed.
-    t.true(await cluster.settle(cluster.map('other').delete('key')));
-    await cluster.run(3000);
-    t.true(hasRecord());
+    t.true(await cluster.settle(other.delete('key')));
+    await cluster.run(10_000);
+    // A later tombstone shows that the first one has been due for collection.
+    await cluster.settle(Promise.all([other.set('later', 1), other.delete('later')]));
+    await collect('later');
+    t.true(hasRecord('key'));
     crash();
     t.deepEqual(await cluster.settle(cluster.maps()), ['m']);
-    for (let count = 0; count < 300 && hasRecord(); count++) await cluster.run(1000);
-    t.false(hasRecord());
+    await collect('key');
   },
 );
