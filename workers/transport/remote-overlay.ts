@@ -13,39 +13,53 @@ import { decodeWrites } from '../../lib/core/clock/intent-writes.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { findItem, type LocatedWrite } from '../../lib/maps/contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../lib/maps/contract/format/key-ranges.ts';
-import {
-  deferredNameOf,
-  stampOf,
-  UNCHECKED_NAME,
-} from '../../lib/maps/contract/format/stamp-counters.ts';
+import { DeferredSlot, deferredSlotOf } from '../../lib/maps/contract/format/stamp-counters.ts';
 import { GROUP_COUNT_MAX } from '../../lib/maps/contract/format/transaction-limits.ts';
 import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
 import { decodeRecord } from '../../lib/maps/sequencer/requests/sequence-numbers.ts';
 import { hostTime } from '../system/host-time.ts';
 
 export function addRemoteOverlay(client: Client, items: ItemAccess): void {
+  /** The writes of the intents, which stay valid until the next commit. */
+  let known: { readonly commitCount: number; readonly writes: readonly LocatedWrite[] } | null =
+    null;
+
+  async function find(
+    range: KeyRange,
+    settings: RequestSettings,
+  ): Promise<readonly LocatedWrite[]> {
+    const counters = items.writeStamps;
+    const commitCount = counters && Atomics.load(counters, DeferredSlot.commits);
+    let own = known?.commitCount === commitCount ? known : null;
+    known = own;
+    if (own === null) {
+      const sent = await items.deferredWrites(range, settings);
+      if (sent !== null) return sent;
+      own = { commitCount: commitCount!, writes: await readIntents(client, settings) };
+      const isChecked = Atomics.load(counters!, DeferredSlot.unchecked) === 0;
+      if (settings.replication.r !== 1 && isChecked) known = own;
+    }
+    return own.writes.filter(({ location }) => isInRange(range, location.recordKey));
+  }
+
   client.overlay = new Overlay(client, {
     mayHave: (wanted) => {
-      const { writeStamps } = items;
-      const name = deferredNameOf(typeof wanted === 'string' ? wanted : null);
-      return writeStamps === undefined || stampOf(writeStamps, [UNCHECKED_NAME, name]) === null;
+      const counters = items.writeStamps;
+      if (counters === undefined || Atomics.load(counters, DeferredSlot.unchecked) > 0) return true;
+      const slot = typeof wanted === 'string' ? deferredSlotOf(wanted) : DeferredSlot.all;
+      return Atomics.load(counters, slot) > 0;
     },
-    find: (range, settings, onDone, onFailed) => {
-      const found = items
-        .deferredWrites(range, settings)
-        .then((writes) => writes ?? readIntents(client, range, settings));
-      // A single copy may be stale, so its read does not depend on anything else.
-      found.then(onDone, settings.replication.r === 1 ? () => onDone([]) : onFailed);
-    },
+    // A single copy may be stale, so its read does not depend on anything else.
+    find: (range, settings, onDone, onFailed) =>
+      void find(range, settings).then(
+        onDone,
+        settings.replication.r === 1 ? () => onDone([]) : onFailed,
+      ),
   });
 }
 
 /** Returns the writes of the stored intents that the nodes have not replaced, in ascending order. */
-async function readIntents(
-  client: Client,
-  range: KeyRange,
-  given: RequestSettings,
-): Promise<LocatedWrite[]> {
+async function readIntents(client: Client, given: RequestSettings): Promise<LocatedWrite[]> {
   const { ring } = client;
   const settings = { ...given, readsOnlyNodes: true };
   const home = partitionOf(ring, INTENT_PREFIX);
@@ -63,9 +77,8 @@ async function readIntents(
     if (key === SEQUENCE_KEY || value === null || sequenceNumber <= resolvedUpTo) continue;
     for (const one of decodeWrites(copyBytes(value))) {
       const { recordKey } = one.location;
-      const known = newest.get(recordKey)?.write.sequenceNumber ?? 0;
-      if (isInRange(range, recordKey) && one.write.sequenceNumber > known)
-        newest.set(recordKey, one);
+      const newestNumber = newest.get(recordKey)?.write.sequenceNumber ?? 0;
+      if (one.write.sequenceNumber > newestNumber) newest.set(recordKey, one);
     }
   }
   const current: LocatedWrite[] = [];

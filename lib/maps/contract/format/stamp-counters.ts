@@ -18,6 +18,21 @@ export const BEGUN = 0;
 
 export const ENDED = 1;
 
+/**
+ * The single counters that describe the deferred writes (`deferred-writes.ts`). They share no slot with the pending
+ * writes, because a blocked sequencer keeps its deferred writes, and a read of a pending key waits for it.
+ */
+export const DeferredSlot = {
+  /** The number of all deferred writes. */
+  all: 2 * SLOT_COUNT,
+  /** It is 1 while earlier processes may have left intents that are not replayed (`overlay-source.ts`). */
+  unchecked: 2 * SLOT_COUNT + 1,
+  /** The number of commits so far. */
+  commits: 2 * SLOT_COUNT + 2,
+} as const;
+
+const DEFERRED_START = DeferredSlot.commits + 1;
+
 /** The seed is fixed, so that all threads compute the same hashes. */
 const SEED: HashSeed = { high: 0x6d617073, low: 0x6b657973 };
 
@@ -41,22 +56,16 @@ export function slotOf(name: string): number {
   return 2 * (hashKeyHigh(name as RecordKey, SEED) % SLOT_COUNT);
 }
 
+/** Returns the counter of the deferred writes of a key. */
+export function deferredSlotOf(key: RecordKey): number {
+  return DEFERRED_START + slotOf(key) / 2;
+}
+
 export function createStampCounters(): Int32Array {
-  return new Int32Array(shareMemory(8 * SLOT_COUNT));
+  return new Int32Array(shareMemory(4 * (DEFERRED_START + SLOT_COUNT)));
 }
 
 /** Returns the name under which the holds on the expiry of a map's items are counted (`expiry-holds.ts`). */
 export function holdNameOf(key: string): string {
   return splitRecordKey(key as RecordKey).name;
 }
-
-/**
- * Returns the name under which the deferred writes of a key are counted, or those of all keys (`deferred-writes.ts`). No
- * record key starts with its first character.
- */
-export function deferredNameOf(key: RecordKey | null): string {
-  return `\0deferred${key ?? ''}`;
-}
-
-/** Counts as pending while earlier processes may have left intents that are not replayed (`overlay-source.ts`). */
-export const UNCHECKED_NAME = '\0unchecked';

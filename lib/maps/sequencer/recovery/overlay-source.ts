@@ -15,7 +15,6 @@ import type { StepTime } from '../../../core/base/time.ts';
 import { isRingletError, type RingletError } from '../../../core/errors.ts';
 import type { LocatedWrite } from '../../contract/format/item.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
-import { BEGUN, ENDED } from '../../contract/format/stamp-counters.ts';
 import type { DeferredWrites } from '../intents/deferred-writes.ts';
 import type { IntentRecords } from '../intents/intent-records.ts';
 import { SharedTask, type SharedWork } from '../requests/shared-work.ts';
@@ -55,7 +54,7 @@ export class OverlaySource implements DeferredSource {
   /** Tells other threads from now on whether they must ask for the writes. */
   share(stamps: WriteStamps): void {
     this.stamps = stamps;
-    if (this.mayHaveIntents) stamps.countUnchecked(BEGUN);
+    stamps.setUnchecked(this.mayHaveIntents);
     this.options.deferred.share(stamps);
   }
 
@@ -71,7 +70,7 @@ export class OverlaySource implements DeferredSource {
 
   flush(): Promise<void> | null {
     const { deferred, settings, time } = this.options;
-    if (deferred.isEmpty) return null;
+    if (deferred.size === 0) return null;
     const own = { ...settings(), endMs: time.nowMs + FLUSH_MS_MAX };
     return new Promise((resolve, reject) =>
       run(deferred.flush(null, own), () => resolve(), reject),
@@ -124,7 +123,7 @@ export class OverlaySource implements DeferredSource {
   }
 
   private endChecks(): void {
-    if (this.mayHaveIntents) this.stamps?.countUnchecked(ENDED);
+    this.stamps?.setUnchecked(false);
     this.mayHaveIntents = false;
   }
 }
