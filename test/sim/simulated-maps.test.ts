@@ -2,6 +2,9 @@
  * Tests that the maps of a simulated cluster behave like those on real threads, in virtual time.
  */
 import test from 'ava';
+import { splitRecordKey } from '../../lib/core/base/address.ts';
+import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
+import type { PartitionEntry } from '../../lib/core/store/partition-store.ts';
 import type { MapStore } from '../../lib/index.ts';
 import { bytes, SimulatedCluster, simulate, withExpiry } from '../../lib/simulator.ts';
 
@@ -140,9 +143,15 @@ test('a transaction that recovery did not find is never partly applied [slow]', 
     [map, 'b'],
   ] as const;
   await cluster.settle(cluster.transaction(place, () => [1, 1]));
+  await cluster.run(1_000);
   void cluster.transaction(place, () => [2, 2]).catch(() => {});
+  const isIntent = ({ key, record }: PartitionEntry) =>
+    splitRecordKey(key).kind === 'transaction' && !hasNoValue(key, record as Uint8Array, 0);
+  const { world } = cluster;
+  while (!world.nodes.some((node) => [...world.store(node).all()].some(isIntent)))
+    await cluster.run(1);
   // The intent is at its coordinator, and on its way to the others.
-  await cluster.run(5);
+  await cluster.run(4);
   const found = new Set<number | undefined>();
   for (const absent of ids) {
     const next = cluster.fork();

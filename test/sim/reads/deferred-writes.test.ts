@@ -144,7 +144,7 @@ for (const syncMs of [0, 200]) {
 }
 
 test.serial(
-  'garbage collection retains a deleted item only while an intent has a value for it',
+  'garbage collection retains a deleted item only while an intent has a value for it [slow]',
   async (t) => {
     const { cluster, crash } = await open({ background: { collectMs: 1000 } });
     const hasRecord = (name: string) =>
