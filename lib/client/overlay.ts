@@ -56,8 +56,13 @@ export interface OverlaidClient {
 export interface DeferredSource {
   /** It may return true although no write of the key or range is deferred. */
   mayHave(wanted: Range | RecordKey): boolean;
-  /** Returns the deferred writes of a range in ascending order. */
-  find(range: Range, ...ending: Ending<readonly IntentWrite[]>): void;
+  /** Returns the deferred writes of a range in ascending order, and the time that this has taken. */
+  find(
+    range: Range,
+    settings: RequestSettings,
+    onDone: (writes: readonly IntentWrite[], waitedMs: number) => void,
+    onFailed: (error: RingletError) => void,
+  ): void;
   /**
    * Sends the deferred writes at once, and returns `null` if there are none. Otherwise, the promise resolves when the
    * nodes have them, or soon after that has failed. Only the sequencer's own source has this method.
@@ -84,12 +89,13 @@ export class Overlay {
     partition: PartitionId,
     key: RecordKey,
     fanout: 'quorum' | 'all',
-    ...[settings, onDone, onFailed]: Ending<GetResult>
+    ...[given, onDone, onFailed]: Ending<GetResult>
   ): boolean {
-    if (!mayHaveItems(key, key) || !this.mayHave(key, settings)) return false;
-    const start = ([found]: readonly IntentWrite[]): void => {
+    if (!mayHaveItems(key, key) || !this.mayHave(key, given)) return false;
+    const start = ([found]: readonly IntentWrite[], waitedMs: number): void => {
+      const settings = onNodes(given, waitedMs);
       const read = (...ending: [typeof onDone, typeof onFailed]) =>
-        this.client.startGet(partition, key, fanout, onNodes(settings), ...ending);
+        this.client.startGet(partition, key, fanout, settings, ...ending);
       if (found === undefined) return read(onDone, onFailed);
       const deliver = () =>
         onDone({ record: recordOf(found, settings), preferred: NO_NODE, isAgreed: true });
@@ -102,14 +108,14 @@ export class Overlay {
           );
       });
     };
-    this.source.find({ from: key, to: keyAfter(key) }, settings, start, onFailed);
+    this.source.find({ from: key, to: keyAfter(key) }, given, start, onFailed);
     return true;
   }
 
-  startScan(wanted: PageRequest, ...[settings, onDone, onFailed]: Ending<ScanResult>): boolean {
-    return this.withWrites(wanted, settings, onFailed, (all) => {
+  startScan(wanted: PageRequest, ...[given, onDone, onFailed]: Ending<ScanResult>): boolean {
+    return this.withWrites(wanted, given, onFailed, (all, settings) => {
       const writes = all.filter(({ location }) => wanted.partitions.includes(location.partition));
-      if (writes.length === 0) this.client.startScan(wanted, onNodes(settings), onDone, onFailed);
+      if (writes.length === 0) this.client.startScan(wanted, settings, onDone, onFailed);
       else if (wanted.content === 'count') this.count(wanted, writes, settings, onDone, onFailed);
       else this.list(wanted, writes, settings, onDone, onFailed);
     });
@@ -117,9 +123,9 @@ export class Overlay {
 
   startRange(
     wanted: RangeRequest,
-    ...[settings, onDone, onFailed]: Ending<DirectPage | null>
+    ...[given, onDone, onFailed]: Ending<DirectPage | null>
   ): boolean {
-    return this.withWrites(wanted, settings, onFailed, (writes) => {
+    return this.withWrites(wanted, given, onFailed, (writes, settings) => {
       const onPage = (page: DirectPage | null): void => {
         if (page === null || writes.length === 0) return onDone(page);
         // The caller reads the rest with scans, which merge their own writes.
@@ -131,13 +137,13 @@ export class Overlay {
         const found = merge(page.found, covered, page.through, wanted.order, settings);
         onDone({ ...page, found });
       };
-      this.client.startRange(wanted, onNodes(settings), onPage, onFailed);
+      this.client.startRange(wanted, settings, onPage, onFailed);
     });
   }
 
   /** A number does not show which keys it includes, so the caller counts the partitions of the writes with scans. */
-  startCount(wanted: CountRequest, ...[settings, onDone, onFailed]: Ending<DirectCount>): boolean {
-    return this.withWrites(wanted, settings, onFailed, (writes) => {
+  startCount(wanted: CountRequest, ...[given, onDone, onFailed]: Ending<DirectCount>): boolean {
+    return this.withWrites(wanted, given, onFailed, (writes, settings) => {
       const deferred = writes.map(
         ({ location: { recordKey, partition }, write: { expiresMs } }) =>
           [recordKey, { partition, expiresMs }] as const,
@@ -147,7 +153,7 @@ export class Overlay {
       const own = { ...wanted, overrides: { between } };
       const onCounted = (result: DirectCount) =>
         onDone({ ...result, settings: { ...result.settings, readsOnlyNodes: false } });
-      this.client.startCount(own, onNodes(settings), onCounted, onFailed);
+      this.client.startCount(own, settings, onCounted, onFailed);
     });
   }
 
@@ -159,10 +165,15 @@ export class Overlay {
     { from, to }: Range,
     settings: RequestSettings,
     onFailed: (error: RingletError) => void,
-    start: (writes: readonly IntentWrite[]) => void,
+    start: (writes: readonly IntentWrite[], settings: RequestSettings) => void,
   ): boolean {
     if (!mayHaveItems(from, to) || !this.mayHave({ from, to }, settings)) return false;
-    this.source.find({ from, to }, settings, start, onFailed);
+    this.source.find(
+      { from, to },
+      settings,
+      (writes, waitedMs) => start(writes, onNodes(settings, waitedMs)),
+      onFailed,
+    );
     return true;
   }
 
@@ -176,7 +187,7 @@ export class Overlay {
       const found = merge(rowsOf(result), writes, result.page.through, wanted.order, settings);
       onDone(withRows(result, found));
     };
-    this.client.startScan(wanted, onNodes(settings), onPage, onFailed);
+    this.client.startScan(wanted, settings, onPage, onFailed);
   }
 
   /** Lets the nodes count the keys before the first write, and lists those from there on. */
@@ -195,7 +206,7 @@ export class Overlay {
       this.list(rest, writes, settings, onListed, onFailed);
     };
     if (from === wanted.from) listRest(null);
-    else this.client.startScan({ ...wanted, to: from }, onNodes(settings), listRest, onFailed);
+    else this.client.startScan({ ...wanted, to: from }, settings, listRest, onFailed);
   }
 }
 
@@ -204,8 +215,13 @@ function mayHaveItems(from: RecordKey, to: RecordKey): boolean {
   return to > MAP_START && (from < INTENT_PREFIX || to > INDEXED_END);
 }
 
-function onNodes(settings: RequestSettings): RequestSettings {
-  return { ...settings, readsOnlyNodes: true };
+/** Returns the settings of the request to the nodes, which has the rest of the timeout. */
+function onNodes(settings: RequestSettings, waitedMs: number): RequestSettings {
+  return {
+    ...settings,
+    timeoutMs: Math.max(1, settings.timeoutMs - waitedMs),
+    readsOnlyNodes: true,
+  };
 }
 
 function recordOf({ write }: IntentWrite, { replication }: RequestSettings): Uint8Array {

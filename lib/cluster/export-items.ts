@@ -56,11 +56,34 @@ export async function openItems(
   quorum: Quorum,
 ): Promise<AsyncIterable<LineRecord> | readonly LineRecord[]> {
   await environment.items.admission?.awaitEarlier('export', settings);
+  if (settings.replication.r === 1) await awaitReplay(environment, settings);
   if (!(await hasAny(environment, allKeys.maps, settings))) return [];
   const isPinned = await mayUseSequencer(environment, settings, quorum);
   let scanner: Scanner = scanItems;
   if (!isPinned) scanner = (await hasFences(environment, settings)) ? scanUnvoided : scanRecords;
   return recordsOf(pagesOf(environment, scans, settings, scanner, isPinned));
+}
+
+/**
+ * Waits until the intents of a crashed process are replayed, for which a read of single copies waits only briefly. If
+ * their nodes are down or have lost them, the export returns what the nodes have.
+ */
+async function awaitReplay(
+  environment: ItemsEnvironment,
+  settings: RequestSettings,
+): Promise<void> {
+  const intents = { ...allKeys.transactions, onLost: () => {} };
+  if (!(await hasAny(environment, intents, { ...settings, skipsLostKeys: true }))) return;
+  try {
+    await environment.items.ready(settings);
+  } catch (error) {
+    const codes = [
+      'RINGLET_UNAVAILABLE',
+      'RINGLET_QUORUM_UNMET',
+      'RINGLET_RECORD_CORRUPT',
+    ] as const;
+    if (!codes.some((code) => isRingletError(error, code))) throw error;
+  }
 }
 
 /**

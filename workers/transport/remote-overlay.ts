@@ -49,12 +49,17 @@ export function addRemoteOverlay(client: Client, items: ItemAccess): void {
       const slot = typeof wanted === 'string' ? deferredSlotOf(wanted) : DeferredSlot.all;
       return Atomics.load(counters, slot) > 0;
     },
-    // A single copy may be stale, so its read does not depend on anything else.
-    find: (range, settings, onDone, onFailed) =>
-      void find(range, settings).then(
-        onDone,
-        settings.replication.r === 1 ? () => onDone([]) : onFailed,
-      ),
+    find: (range, settings, onDone, onFailed) => {
+      const startMs = hostTime.nowMs;
+      // A single copy may be stale, so its read does not depend on anything else.
+      const found =
+        settings.replication.r === 1
+          ? find(range, { ...settings, timeoutMs: Math.ceil(settings.timeoutMs / 2) }).catch(
+              () => [],
+            )
+          : find(range, settings);
+      found.then((writes) => onDone(writes, hostTime.nowMs - startMs), onFailed);
+    },
   });
 }
 

@@ -93,7 +93,7 @@ function drawCase(random: Prng, content: PageRequest['content']) {
 function overlayOf(deferred: readonly IntentWrite[], client: Partial<OverlaidClient>): Overlay {
   return new Overlay(client as OverlaidClient, {
     mayHave: () => true,
-    find: (range, _, onDone) => onDone(within(deferred, range)),
+    find: (range, _, onDone) => onDone(within(deferred, range), 0),
   });
 }
 

@@ -10,14 +10,15 @@
 import type { Client, RequestSettings } from '../../../client/client.ts';
 import type { DeferredSource } from '../../../client/overlay.ts';
 import type { RecordKey } from '../../../core/base/address.ts';
-import { run, type Steps } from '../../../core/base/steps.ts';
+import { all, run, type Steps } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
 import { isRingletError, type RingletError } from '../../../core/errors.ts';
 import type { LocatedWrite } from '../../contract/format/item.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
 import type { DeferredWrites } from '../intents/deferred-writes.ts';
 import type { IntentRecords } from '../intents/intent-records.ts';
-import { SharedTask, type SharedWork } from '../requests/shared-work.ts';
+import type { ItemRequests } from '../requests/item-requests.ts';
+import { abandonedWaitError, SharedTask, type SharedWork } from '../requests/shared-work.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { WriteStamps } from '../tracking/write-stamps.ts';
 import type { Recovery } from './recovery.ts';
@@ -26,6 +27,7 @@ interface OverlaySourceOptions {
   readonly client: Partial<Pick<Client, 'isCutOff'>>;
   readonly time: StepTime;
   readonly work: SharedWork;
+  readonly requests: ItemRequests;
   readonly deferred: DeferredWrites;
   readonly intents: IntentRecords;
   readonly recovery: Recovery;
@@ -63,9 +65,16 @@ export class OverlaySource implements DeferredSource {
   }
 
   readonly find: DeferredSource['find'] = (range, settings, onDone, onFailed) => {
-    const isSingleCopy = settings.replication.r === 1;
-    if (!this.mayHaveIntents && !isSingleCopy) return onDone(this.options.deferred.between(range));
-    run(this.findLater(range, settings), onDone, (error) => onFailed(error as RingletError));
+    const { deferred, time } = this.options;
+    const mayWait =
+      this.mayHaveIntents || deferred.mayHaveUnreplayed || settings.replication.r === 1;
+    if (!mayWait) return onDone(deferred.between(range), 0);
+    const startMs = time.nowMs;
+    run(
+      this.findLater(range, settings),
+      (writes) => onDone(writes, time.nowMs - startMs),
+      (error) => onFailed(error as RingletError),
+    );
   };
 
   flush(): Promise<void> | null {
@@ -90,7 +99,9 @@ export class OverlaySource implements DeferredSource {
       endMs,
     });
     if (given.replication.r !== 1) {
-      yield* this.awaitReplay(until(time.nowMs + timeoutMs));
+      const settings = { ...until(time.nowMs + timeoutMs), origin: given.origin };
+      yield* this.awaitReplay(settings);
+      yield* this.awaitUnreplayed(range, settings);
       return deferred.between(range);
     }
     const lastMs = time.nowMs + timeoutMs / 4;
@@ -114,6 +125,16 @@ export class OverlaySource implements DeferredSource {
       return this.check;
     };
     yield* this.options.work.join(this.check, start, settings, 'replay');
+  }
+
+  /** Reads from each partition first, so that one which is still unavailable fails the caller in the usual way. */
+  private *awaitUnreplayed(range: KeyRange, settings: TimedSettings): Steps<void> {
+    const { deferred, requests } = this.options;
+    const byPartition = new Map(deferred.unreplayedIn(range).map((one) => [one.partition, one]));
+    if (byPartition.size === 0) return;
+    yield* all(Array.from(byPartition.values(), (one) => requests.probe(one, settings)));
+    yield* deferred.flush(range, settings, true);
+    if (deferred.unreplayedIn(range).length > 0) throw abandonedWaitError(settings, 'replay');
   }
 
   private *replayIfNeeded(settings: TimedSettings): Steps<void> {

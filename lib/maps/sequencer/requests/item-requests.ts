@@ -136,6 +136,16 @@ export class ItemRequests {
     return writes;
   }
 
+  /** Succeeds if a majority of an item's replica nodes responds. It reads the next key, because the item may be large. */
+  *probe({ partition, recordKey }: ItemLocation, settings: TimedSettings): Steps<void> {
+    const next = { partition, recordKey: keyAfter(recordKey) };
+    try {
+      yield* wait(this.get(next, { ...settings, readsOnlyNodes: true }));
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+    }
+  }
+
   /** Returns true if R replicas agree that an item exists. None of them reads its value. */
   *existsOnMajority(
     { partition, recordKey }: ItemLocation,
