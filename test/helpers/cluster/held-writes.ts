@@ -1,14 +1,21 @@
 /** Keeps the deferred writes of maps from leaving by themselves, so that a test can read while only intents have them. */
+import { INTENT_PREFIX } from '../../../lib/core/base/address.ts';
+import type { LocatedWrite } from '../../../lib/maps/contract/format/item.ts';
 import { DeferredWrites } from '../../../lib/maps/sequencer/intents/deferred-writes.ts';
 
-type Schedule = (this: Queues, write: object, queue: Set<object>, delayMs: number) => void;
+type Schedule = (
+  this: Queues,
+  write: LocatedWrite,
+  queue: Set<LocatedWrite>,
+  delayMs: number,
+) => void;
 
 interface Queues {
-  readonly waiting: Set<object>;
+  readonly waiting: Set<LocatedWrite>;
 }
 
 export interface HeldWrites extends Disposable {
-  /** The number of writes that nothing has flushed yet. */
+  /** The number of items and index entries that nothing has flushed yet. Intents are removed at any time. */
   readonly count: number;
 }
 
@@ -16,7 +23,7 @@ export interface HeldWrites extends Disposable {
 export function holdDeferredWrites(): HeldWrites {
   const prototype = DeferredWrites.prototype as unknown as { schedule: Schedule; onIntent(): void };
   const { schedule, onIntent } = prototype;
-  const queues = new Set<Set<object>>();
+  const queues = new Set<Set<LocatedWrite>>();
   prototype.schedule = function (write, queue, delayMs) {
     if (queue === this.waiting) queues.add(queue.add(write));
     else schedule.call(this, write, queue, delayMs);
@@ -24,7 +31,8 @@ export function holdDeferredWrites(): HeldWrites {
   prototype.onIntent = () => {};
   return {
     get count() {
-      return [...queues].reduce((sum, { size }) => sum + size, 0);
+      const writes = [...queues].flatMap((queue) => [...queue]);
+      return writes.filter(({ location }) => !location.recordKey.startsWith(INTENT_PREFIX)).length;
     },
     [Symbol.dispose]() {
       Object.assign(prototype, { schedule, onIntent });
