@@ -65,7 +65,7 @@ test('recovery resumes a replay that takes longer than one timeout', async (t) =
   const cluster = openSmallCluster({ links: { latencyMs: 10 }, requestTimeoutMs: 5000 });
   await crashAfter(cluster, 1);
   replaceSequencer(cluster);
-  const write = () => cluster.settle(endOf(cluster.map('other').set('a', 2, { timeoutMs: 170 })));
+  const write = () => cluster.settle(endOf(cluster.map('other').set('a', 2, { timeoutMs: 190 })));
   const ends = [await write()];
   while (ends.at(-1) !== 'ok' && ends.length < 20) ends.push(await write());
   t.deepEqual([ends[0], ends.at(-1)], ['RINGLET_TIMEOUT', 'ok']);
