@@ -237,6 +237,8 @@ test('recovery applies any number of transactions that a process left behind', a
       ],
       () => [1, 1],
     ).catch(() => {});
+    // Transactions that start together would share an intent.
+    await cluster.run(1);
   }
   await cluster.run(100);
   t.is(countPending(items), 2 * count);
