@@ -177,7 +177,7 @@ function contentLines({ nodes, cluster }: DirectoryReport): string[] {
           `${replicas % n === 0 ? '' : 'about '}${plural(Math.ceil(replicas / n), 'item')}`,
         ),
     ),
-    ...(openCount === 0 ? [] : [`transactions in flight: ${open}`]),
+    ...(openCount === 0 ? [] : [`recent commits that these counts may omit: ${open}`]),
   ];
 }
 

@@ -108,18 +108,21 @@ test.serial('inspect counts only replicas if the replication factor is unknown',
   t.regex((await runBriefly(['inspect', copy])).stdout, /^bucket +"carts", 33 replicas$/m);
 });
 
-test.serial('inspect reports the item count of a map and the transactions in flight', async (t) => {
-  const copy = copyOfClean('map');
-  await fillMap(copy);
-  const { status, stdout } = await runBriefly(['inspect', copy]);
-  t.is(status, 0);
-  const names = [
-    'bucket   "carts", about 11 keys (33 replicas)',
-    'map      "orders", 2 items (6 replicas)',
-    'transactions in flight: about 1',
-  ];
-  t.true(stdout.endsWith(`\n\n${names.join('\n')}\n\nThe data directory is intact.\n`), stdout);
-});
+test.serial(
+  'inspect reports the item count of a map and the commits that may not be applied',
+  async (t) => {
+    const copy = copyOfClean('map');
+    await fillMap(copy);
+    const { status, stdout } = await runBriefly(['inspect', copy]);
+    t.is(status, 0);
+    const names = [
+      'bucket   "carts", about 11 keys (33 replicas)',
+      'map      "orders", 2 items (6 replicas)',
+      'recent commits that these counts may omit: about 1',
+    ];
+    t.true(stdout.endsWith(`\n\n${names.join('\n')}\n\nThe data directory is intact.\n`), stdout);
+  },
+);
 
 test.serial('inspect reports corrupt records and missing files, and exits with 1', async (t) => {
   const copy = copyOfClean('damaged');

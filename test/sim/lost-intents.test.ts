@@ -213,7 +213,8 @@ test('a missing node cannot repair a corrupt item with its value from before the
   cluster.world.crash(C);
   fixture.salvage([A, B], { partition, from, to: keyAfter(from), known: 'versions' });
   fixture.start();
-  await t.throwsAsync(fixture.get('x'), { message: /cannot complete a commit/ });
+  t.is(await fixture.get('x'), 2);
+  await t.throwsAsync(fixture.get('y'));
   cluster.world.restart(C);
   await cluster.run(HEAL_MS);
   t.deepEqual(await fixture.getBoth(), [2, 2]);

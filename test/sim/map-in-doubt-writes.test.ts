@@ -1,14 +1,17 @@
 /** Tests in-doubt writes and recovery, after a crash and after a clean shutdown. */
 
 import test from 'ava';
+import { keyAfterPrefix } from '../../lib/client/bucket/scan.ts';
 import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';
 import { warmUp } from '../../lib/cluster/warm-up.ts';
-import { type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
+import { mapPrefix, type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
 import { MapFormat } from '../../lib/maps/api/format/map-format.ts';
 import { ClusterMap } from '../../lib/maps/api/public/cluster-map.ts';
 import { transact } from '../../lib/maps/api/transactions/transact.ts';
+import { UNKNOWN_COUNT } from '../../lib/maps/contract/store/isolation-access.ts';
 import { openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
+import { InDoubtFixture } from '../helpers/cluster/in-doubt-fixture.ts';
 import { countPending } from '../helpers/cluster/pending-writes.ts';
 import { wrapClient } from '../helpers/cluster/wrap-client.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
@@ -333,4 +336,17 @@ test('after a crash with a node down, a set behind transactions that have listed
   await cluster.run(1000);
   const later = cluster.fork();
   t.deepEqual(await later.settle(listOf(later.map('m').keys())), keys);
+});
+
+test('the sequencer counts no items on the nodes while writes are in doubt', async (t) => {
+  const fixture = new InDoubtFixture();
+  const { cluster } = fixture;
+  fixture.holdsComparison = true;
+  await fixture.crashDuring('c', (map) => [map.set('tea', 1)], null);
+  t.is(await fixture.get('milk'), undefined);
+  const { environment, items } = fixture.process;
+  const from = mapPrefix('m') as RecordKey;
+  const range = { from, to: keyAfterPrefix(from) as RecordKey, partition: null };
+  const { result } = await cluster.settle(items.isolation.count(range, 0, settings(environment)));
+  t.is(result, UNKNOWN_COUNT);
 });

@@ -260,12 +260,10 @@ test('a crash between the entries and their intent changes nothing', async (t) =
   await check(t, { a: 1, b: 1 });
 });
 
-test('a replay stores no item before the entries of its intent', async (t) => {
-  const { cluster, map, fail, heal, takeRounds, check } = await crashBeforeEntries();
+test('a replay that cannot store the entries of its intent blocks only the index', async (t) => {
+  const { cluster, map, fail, heal, check } = await crashBeforeEntries();
   fail('index', 'unavailable');
-  await cluster.settle(t.throwsAsync(map().get('a')));
-  // Recovery also reserves sequence numbers.
-  t.deepEqual(new Set(takeRounds()), new Set(['tickets', 'index']));
+  t.deepEqual(await cluster.settle(map().get('a')), { n: 2 });
   heal();
   await check(t, { a: 2, b: 2 });
 });

@@ -117,8 +117,8 @@ export const deferredMutants: readonly Mutant[] = [
     { hasThreadClient: false },
     [
       'workers/transport/remote-overlay.ts',
-      'writeStamps === undefined ||',
-      'writeStamps !== undefined &&',
+      'if (counters === undefined ||',
+      'if (counters === undefined) return false;\n      if (',
     ],
   ),
   sweptOnHost(
@@ -126,7 +126,7 @@ export const deferredMutants: readonly Mutant[] = [
     'the shared counters do not tell a thread about the deferred writes',
     'I33',
     { hasThreadClient: true },
-    [deferred, 'this.stamps?.countDeferred(key, counter);', ';'],
+    [deferred, 'this.stamps?.countDeferred(key, count);', ';'],
   ),
   swept(
     'sent-write-leaves-overlay',

@@ -51,10 +51,54 @@ export const lostIntentMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/maps/sequencer/intents/replay.ts',
-        replace: 'if (!isReplicaMissing(location)) return;',
+        replace: 'if (!intents.isReplicaMissing(location, settings)) return;',
         by: 'return;',
       },
     ],
     test: { file: FILE, title: 'a missing node cannot repair a corrupt item' },
   },
+  ...(
+    [
+      [
+        'replay-blocks-all-maps',
+        'an unavailable partition of one intent blocks recovery',
+        'blocks only the reads of its own keys',
+        'intents/replay.ts',
+        '!isTransient(error) || requests.isOfFullDisk(error)',
+        'true',
+      ],
+      [
+        'read-overtakes-replay',
+        'a read returns the value from before an unreplayed write',
+        'blocks only the reads of its own keys',
+        'recovery/overlay-source.ts',
+        'yield* this.awaitUnreplayed(range, settings);',
+        '',
+      ],
+      [
+        'unreplayed-intent-is-voided',
+        'recovery voids an intent that still has unreplayed writes',
+        'survives a second crash',
+        'recovery/recovery.ts',
+        'while (renewed.length > 0)',
+        'while (false)',
+      ],
+      [
+        'unreplayed-intent-is-overwritten',
+        'a new commit reuses the record of an intent that still has unreplayed writes',
+        'survives a second crash',
+        'intents/intent-log.ts',
+        'records.reserve(record);',
+        '',
+      ],
+    ] as const
+  ).map(
+    ([id, bug, title, file, replace, by]): Mutant => ({
+      id,
+      bug,
+      checkers: ['test'],
+      changes: [{ file: `lib/maps/sequencer/${file}`, replace, by }],
+      test: { file: 'test/sim/unreplayed-writes.test.ts', title },
+    }),
+  ),
 ];

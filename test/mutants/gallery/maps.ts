@@ -275,22 +275,9 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'replay-skips-a-failed-group',
-    bug: 'a large transaction resumes after a group of writes that has failed',
+    bug: 'recovery forgets the writes of a large transaction that follow a group which has failed',
     checkers: ['test'],
-    changes: [
-      {
-        file: replay,
-        replace: '    yield* all(\n',
-        by: '    progress.set(sequenceNumber, at + 1);\n    yield* all(\n',
-      },
-    ],
-    test: { file: 'test/sim/large-transactions.test.ts', title: 'recovery resumes a replay' },
-  },
-  {
-    id: 'replay-starts-over',
-    bug: 'each attempt of recovery replays a large transaction from its start, and times out again',
-    checkers: ['test'],
-    changes: [{ file: replay, replace: '!progress.has(sequenceNumber)', by: 'true' }],
+    changes: [{ file: replay, replace: 'unreplayed.push(...group);', by: 'continue;' }],
     test: { file: 'test/sim/large-transactions.test.ts', title: 'recovery resumes a replay' },
   },
   {

@@ -62,10 +62,10 @@ export const realHostMutants: readonly Mutant[] = [
     'has seen an expired item as live',
     [watches, 'if (holds.isAnyDue)', 'if (false)'],
   ),
-  detectedIn('sim/failovers')(
+  detectedIn('sim/map-in-doubt-writes')(
     'repeated-count-ignores-writes-in-doubt',
     'the next host counts on the nodes before it has resolved the writes of the crashed one',
-    'a count that the next host repeats',
+    'counts no items on the nodes',
     [
       'lib/maps/sequencer/access/isolation-host.ts',
       'if (!sequencer.isSettled) return UNKNOWN_COUNT;',

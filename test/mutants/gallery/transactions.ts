@@ -2,24 +2,10 @@
 import type { Mutant } from '../mutant.ts';
 
 const committer = 'lib/maps/sequencer/commit/committer.ts';
-const replay = 'lib/maps/sequencer/intents/replay.ts';
 const file = 'test/sim/transaction-entries.test.ts';
 const yields = { file: 'test/sim/large-transactions.test.ts', title: '700 items yields' };
 
 export const transactionMutants: readonly Mutant[] = [
-  {
-    id: 'replay-stores-items-first',
-    bug: 'a replay stores the items of an intent before its index entries',
-    checkers: ['test'],
-    changes: [
-      {
-        file: replay,
-        replace: '    yield* requests.writeEntries(',
-        by: '    yield* all(writes.map((located) => replayItem(requests, located, settings)));\n    yield* requests.writeEntries(',
-      },
-    ],
-    test: { file, title: 'a replay stores no item before' },
-  },
   {
     id: 'intent-omits-carried-entries',
     bug: 'an intent does not list the index entries that are sent with it',
