@@ -2,7 +2,7 @@
 import test from 'ava';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 
-const FSYNC_MS = 20;
+const FSYNC_MS = 80;
 const CALL_COUNT = 20;
 
 function callsOf(cluster: SimulatedCluster) {
@@ -26,6 +26,8 @@ function callsOf(cluster: SimulatedCluster) {
       await tagged.set(`new ${n}`, { tag: n });
       return (await tagged.first({ index: 'byTag', equals: n }))!.key;
     },
+    'a transaction or a plain write, in turn': (n: number) =>
+      n % 2 === 0 ? transfer(n, n) : plain.set('one', n),
     '100 concurrent transactions': (n: number) => many((at) => transfer(n, `${n} ${at}`)),
   };
 }

@@ -21,21 +21,26 @@ export interface HeldWrites extends Disposable {
 
 /** Holds the writes of all sequencers of this thread, so the test must be serial. A flush still sends them. */
 export function holdDeferredWrites(): HeldWrites {
-  const prototype = DeferredWrites.prototype as unknown as { schedule: Schedule; onIntent(): void };
-  const { schedule, onIntent } = prototype;
+  const prototype = DeferredWrites.prototype as unknown as {
+    schedule: Schedule;
+    beginCommit(): void;
+    endCommit(): void;
+  };
+  const { schedule, beginCommit, endCommit } = prototype;
   const queues = new Set<Set<LocatedWrite>>();
   prototype.schedule = function (write, queue, delayMs) {
     if (queue === this.waiting) queues.add(queue.add(write));
     else schedule.call(this, write, queue, delayMs);
   };
-  prototype.onIntent = () => {};
+  prototype.beginCommit = () => {};
+  prototype.endCommit = () => {};
   return {
     get count() {
       const writes = [...queues].flatMap((queue) => [...queue]);
       return writes.filter(({ location }) => !location.recordKey.startsWith(INTENT_PREFIX)).length;
     },
     [Symbol.dispose]() {
-      Object.assign(prototype, { schedule, onIntent });
+      Object.assign(prototype, { schedule, beginCommit, endCommit });
     },
   };
 }
