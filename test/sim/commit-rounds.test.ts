@@ -42,6 +42,7 @@ for (const name of Object.keys(callsOf(SimulatedCluster.open({ seed: 1 })))) {
     const startMs = cluster.nowMs;
     for (let n = 1; n <= CALL_COUNT; n++) await cluster.settle<unknown>(call(n));
     const rounds = (cluster.nowMs - startMs) / CALL_COUNT / FSYNC_MS;
-    t.true(rounds < 1.3, `${rounds} rounds`);
+    // Each fsync takes a random time, so under load an intent can find the previous one of a node still running.
+    t.true(rounds < (name.includes('concurrent') ? 1.6 : 1.2), `${rounds} rounds`);
   });
 }

@@ -147,6 +147,8 @@ test.serial(
   'garbage collection retains a deleted item only while an intent has a value for it [slow]',
   async (t) => {
     const { cluster, crash } = await open({ background: { collectMs: 1000 } });
+    // Later commits would otherwise take the deferred writes along.
+    using _held = holdDeferredWrites();
     const hasRecord = (name: string) =>
       cluster.world.nodes.some((node) =>
         [...cluster.world.store(node).all()].some(({ key }) => key.endsWith(name)),
