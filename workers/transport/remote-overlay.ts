@@ -19,9 +19,14 @@ import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
 import { decodeRecord } from '../../lib/maps/sequencer/requests/sequence-numbers.ts';
 import { hostTime } from '../system/host-time.ts';
 
+interface IntendedWrite extends LocatedWrite {
+  /** The error of the read that should have shown whether the nodes have a later write. */
+  readonly error?: unknown;
+}
+
 export function addRemoteOverlay(client: Client, items: ItemAccess): void {
   /** The writes of the intents, which stay valid until the next commit. */
-  let known: { readonly commitCount: number; readonly writes: readonly LocatedWrite[] } | null =
+  let known: { readonly commitCount: number; readonly writes: readonly IntendedWrite[] } | null =
     null;
 
   async function find(
@@ -39,7 +44,11 @@ export function addRemoteOverlay(client: Client, items: ItemAccess): void {
       const isChecked = Atomics.load(counters!, DeferredSlot.unchecked) === 0;
       if (settings.replication.r !== 1 && isChecked) known = own;
     }
-    return own.writes.filter(({ location }) => isInRange(range, location.recordKey));
+    const writes = own.writes.filter(({ location }) => isInRange(range, location.recordKey));
+    const undecided = writes.find(({ error }) => error !== undefined);
+    if (undecided === undefined) return writes;
+    known = null;
+    throw undecided.error;
   }
 
   client.overlay = new Overlay(client, {
@@ -64,7 +73,7 @@ export function addRemoteOverlay(client: Client, items: ItemAccess): void {
 }
 
 /** Returns the writes of the stored intents that the nodes have not replaced, in ascending order. */
-async function readIntents(client: Client, given: RequestSettings): Promise<LocatedWrite[]> {
+async function readIntents(client: Client, given: RequestSettings): Promise<IntendedWrite[]> {
   const { ring } = client;
   const settings = { ...given, readsOnlyNodes: true };
   const home = partitionOf(ring, INTENT_PREFIX);
@@ -86,11 +95,16 @@ async function readIntents(client: Client, given: RequestSettings): Promise<Loca
       if (one.write.sequenceNumber > newestNumber) newest.set(recordKey, one);
     }
   }
-  const current: LocatedWrite[] = [];
+  const current: IntendedWrite[] = [];
   await inParallel([...newest.values()], GROUP_COUNT_MAX, async (one) => {
     const { partition, recordKey } = one.location;
-    const { record } = await client.get(partition, recordKey, 'quorum', settings);
-    if (findItem(record, false).sequenceNumber <= one.write.sequenceNumber) current.push(one);
+    try {
+      const { record } = await client.get(partition, recordKey, 'quorum', settings);
+      if (findItem(record, false).sequenceNumber <= one.write.sequenceNumber) current.push(one);
+    } catch (error) {
+      // An unavailable partition must fail only the reads of its own keys.
+      current.push({ ...one, error });
+    }
   });
   return current.sort((one, other) => (one.location.recordKey < other.location.recordKey ? -1 : 1));
 }
