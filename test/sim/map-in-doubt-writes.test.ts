@@ -119,7 +119,7 @@ function environmentOf(cluster: SimulatedCluster): ClusterEnvironment {
   return Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
 }
 
-const settings = (own: ClusterEnvironment) => ({
+const settings = (own: Pick<ClusterEnvironment, 'replication'>) => ({
   replication: own.replication,
   timeoutMs: 5000,
   signal: null,
