@@ -144,7 +144,7 @@ test('in-doubt writes are searched for only after an unclean shutdown', async (t
 
 test('a warm-up that reaches its time limit after a crash changes no version', async (t) => {
   const keys = Array.from({ length: 16 }, (_, index) => `k${index}`);
-  for (let limitMs = 100; limitMs <= 900; limitMs += 20) {
+  for (let limitMs = 100; limitMs <= 1500; limitMs += 20) {
     const links = { latencyMs: 10 };
     const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, partitions: 8, links });
     const own = environmentOf(cluster);

@@ -2,6 +2,7 @@
 import test from 'ava';
 import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
 import { InDoubtFixture } from '../helpers/cluster/in-doubt-fixture.ts';
+import { listOf } from '../helpers/runner/list-of.ts';
 
 const NEVER_MS = 1e9;
 
@@ -64,6 +65,19 @@ for (const [fault, end] of [
     t.is(await cluster.settle(fixture.map.count()), 4);
   });
 }
+
+test('reads show an unreplayed write that a full disk keeps from being stored', async (t) => {
+  const fixture = new Fixture();
+  const { cluster, lost, kept } = fixture;
+  await fixture.crashAfterCommit();
+  fixture.inject('kill');
+  t.is(await fixture.get(kept[0]!), 2);
+  for (const id of fixture.down) cluster.node(id).fillDisk(true);
+  fixture.inject('restart');
+  await cluster.run(5000);
+  t.is(await fixture.get(lost), 2);
+  t.deepEqual(await cluster.settle(listOf(fixture.map.values())), [2, 2]);
+});
 
 test('an unreplayed write survives a second crash', async (t) => {
   const fixture = new Fixture();

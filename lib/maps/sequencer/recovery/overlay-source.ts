@@ -15,12 +15,14 @@ import type { StepTime } from '../../../core/base/time.ts';
 import { isRingletError, type RingletError } from '../../../core/errors.ts';
 import type { LocatedWrite } from '../../contract/format/item.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';
+import { GROUP_COUNT_MAX } from '../../contract/format/transaction-limits.ts';
 import type { DeferredWrites } from '../intents/deferred-writes.ts';
 import type { IntentRecords } from '../intents/intent-records.ts';
 import type { ItemRequests } from '../requests/item-requests.ts';
 import { abandonedWaitError, SharedTask, type SharedWork } from '../requests/shared-work.ts';
 import type { TimedSettings } from '../requests/timed-settings.ts';
 import type { WriteStamps } from '../tracking/write-stamps.ts';
+import { readEverywhere } from './full-disk-reads.ts';
 import type { Recovery } from './recovery.ts';
 
 interface OverlaySourceOptions {
@@ -130,11 +132,28 @@ export class OverlaySource implements DeferredSource {
   /** Reads from each partition first, so that one which is still unavailable fails the caller in the usual way. */
   private *awaitUnreplayed(range: KeyRange, settings: TimedSettings): Steps<void> {
     const { deferred, requests } = this.options;
-    const byPartition = new Map(deferred.unreplayedIn(range).map((one) => [one.partition, one]));
-    if (byPartition.size === 0) return;
+    const writes = deferred.unreplayedIn(range);
+    if (writes.length === 0) return;
+    const byPartition = new Map(writes.map(({ location }) => [location.partition, location]));
     yield* all(Array.from(byPartition.values(), (one) => requests.probe(one, settings)));
-    yield* deferred.flush(range, settings, true);
+    const own = {
+      ...settings,
+      endMs: (this.options.time.nowMs + settings.endMs) / 2,
+      readsOnlyNodes: true,
+    };
+    while (writes.length > 0)
+      yield* all(writes.splice(0, GROUP_COUNT_MAX).map((one) => this.confirmIfNewest(one, own)));
+    yield* deferred.flush(range, settings, 'unreplayed');
     if (deferred.unreplayedIn(range).length > 0) throw abandonedWaitError(settings, 'replay');
+  }
+
+  /** A write that no replica has replaced need not be stored before it is shown, so a full disk does not stop the read. */
+  private *confirmIfNewest(one: LocatedWrite, settings: TimedSettings): Steps<void> {
+    const { deferred, intents, requests } = this.options;
+    const { location, write } = one;
+    if (intents.isReplicaMissing(location, settings)) return;
+    const found = yield* readEverywhere(requests, location, settings, write.sequenceNumber);
+    if (found !== null && found.sequenceNumber <= write.sequenceNumber) deferred.confirmNewest(one);
   }
 
   private *replayIfNeeded(settings: TimedSettings): Steps<void> {
