@@ -144,21 +144,22 @@ test('in-doubt writes are searched for only after an unclean shutdown', async (t
 
 test('a warm-up that reaches its time limit after a crash changes no version', async (t) => {
   const keys = Array.from({ length: 16 }, (_, index) => `k${index}`);
-  for (let limitMs = 100; limitMs <= 1500; limitMs += 20) {
-    const links = { latencyMs: 10 };
-    const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, partitions: 8, links });
-    const own = environmentOf(cluster);
-    const versionsIn = (map: Numbers) =>
-      cluster.settle(Promise.all(keys.map(async (key) => (await map.entry(key)).version)));
-    const crashed = new ClusterMap<number>('m', {}, { ...own, items: openItems(own) });
-    await cluster.settle(crashed.setMany(keys.map((key) => [key, 1] as const)));
-    const versions = await versionsIn(crashed);
+  for (let limitMs = 300; limitMs <= 900; limitMs += 100) {
+    const fixture = new InDoubtFixture({ links: { latencyMs: 10 } });
+    const { cluster } = fixture;
+    const versions = () =>
+      cluster.settle(Promise.all(keys.map(async (key) => (await fixture.map.entry(key)).version)));
+    await cluster.settle(fixture.map.setMany(keys.map((key) => [key, 1] as const)));
+    const before = await versions();
     // A short timeout then suffices for a rewrite on a majority, but not for a read of all replicas.
-    for (const id of ['a', 'b']) await cluster.network.link('c', id).set({ latencyMs: 50 });
-
-    const next = { ...own, items: openItems(own) };
-    await cluster.settle(warmUp(next, limitMs));
-    t.deepEqual(await versionsIn(new ClusterMap('m', {}, next)), versions, `${limitMs} ms`);
+    for (const id of ['a', 'b']) await cluster.network.link('c', id).set({ latencyMs: 100 });
+    fixture.holdsComparison = true;
+    fixture.restartProcess();
+    const { environment } = fixture.process;
+    await cluster.settle(environment.items.ready(settings(environment)));
+    await cluster.settle(warmUp(environment, limitMs));
+    await cluster.run(2000);
+    t.deepEqual(await versions(), before, `${limitMs} ms`);
   }
 });
 

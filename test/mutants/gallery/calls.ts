@@ -54,10 +54,10 @@ export const callMutants: readonly Mutant[] = [
     'the calls on one job',
     ['lib/jobs/job-order.ts', 'if (stall) {', 'if (false) {'],
   ),
-  detectedIn('sim/real-host')(
+  detectedIn('unit/jobs/job-order')(
     'job-burst-times-out-twice',
     'the calls that were made just after a call on their job had started wait for a second timeout',
-    'a burst on one job',
+    'half of the timeout',
     ['lib/jobs/job-order.ts', '(startMs + this.nowMs()) / 2', 'startMs - 1'],
   ),
   detectedIn('sim/real-host')(
