@@ -57,8 +57,8 @@ export const isolationRuleMutants: readonly Mutant[] = [
     test: { file: 'test/sim/isolation/snapshots.test.ts', title: 'exceed its memory' },
   },
   {
-    id: 'unapplied-transaction-is-not-shown',
-    bug: 'on a full disk, consistent reads undo a transaction that other reads have shown',
+    id: 'shown-write-is-undone',
+    bug: 'on a full disk, consistent reads undo a write in doubt that other reads have shown',
     checkers: ['test'],
     changes: [
       {
@@ -67,6 +67,9 @@ export const isolationRuleMutants: readonly Mutant[] = [
         by: 'true',
       },
     ],
-    test: { file: 'test/sim/pipeline/visibility.test.ts', title: 'on a full disk' },
+    test: {
+      file: 'test/sim/isolation/full-disk.test.ts',
+      title: 'a write in doubt that a get has shown',
+    },
   },
 ];

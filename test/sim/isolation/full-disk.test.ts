@@ -48,7 +48,7 @@ test('a count includes a transaction that a listing has shown, also once the dis
   t.is(await cluster.settle(map.count()), 3);
 });
 
-test('a count includes a write in doubt that a get has shown', async (t) => {
+test('a count and a snapshot include a write in doubt that a get has shown', async (t) => {
   const cluster = openSmallCluster();
   const { client } = replaceSequencer(cluster).environment;
   const map = cluster.map<number>('m');
@@ -68,4 +68,5 @@ test('a count includes a write in doubt that a get has shown', async (t) => {
   t.like(await t.throwsAsync(cluster.settle(map.add('b', 2))), { definite: false });
   t.is(await cluster.settle(map.get('b')), 2);
   t.is(await cluster.settle(map.count()), 2);
+  t.is(await cluster.settle(cluster.snapshot((view) => view.map(map).get('b'))), 2);
 });
