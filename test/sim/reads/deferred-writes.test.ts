@@ -38,7 +38,7 @@ async function open(options: SimulatedClusterOptions = {}) {
     crash: () => replaceSequencer(cluster, {}, undefined, { readCache: false }),
     close: () => cluster.settle(Promise.resolve(Reflect.get(cluster, 'items').close())),
     /** Returns the number of replicas that have a value, among the items or the intents. */
-    countStored: (kind: 'map' | 'transaction') =>
+    countStored: (kind: 'map' | 'index' | 'transaction') =>
       cluster.world.nodes
         .flatMap((node) => [...cluster.world.store(node).all()])
         .filter(({ key }) => splitRecordKey(key).kind === kind)
@@ -170,3 +170,15 @@ test.serial(
     await collect('key');
   },
 );
+
+test.serial('a drop leaves no index entry whose removal was deferred', async (t) => {
+  const { cluster, countStored } = await open();
+  const map = cluster.map<{ tag: number }>('tagged', { indexes: { byTag: 'tag' } });
+  await cluster.settle(map.set('key', { tag: 1 }));
+  await cluster.run(1000);
+  using _held = holdDeferredWrites();
+  await cluster.settle(map.set('key', { tag: 2 }));
+  for (const one of [map, cluster.map('m')]) await cluster.settle(one.drop());
+  await cluster.run(1000);
+  t.is(countStored('index'), 0);
+});

@@ -1,7 +1,9 @@
 /** Implements the index operations of a cluster (see `index-definitions.ts` and `item-indexes.ts`). */
 
+import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { closedError } from '../../../client/request-errors.ts';
+import { indexPrefix, type RecordKey } from '../../../core/base/address.ts';
 import type { Steps } from '../../../core/base/steps.ts';
 import { checkAborted, indefinite } from '../../../core/errors.ts';
 import type { MapIndex, WantedIndex } from '../../contract/format/map-index.ts';
@@ -36,10 +38,14 @@ export function openIndexes(
           yield* sequencer.ready(settings);
           if (name === null) sequencer.keyTypes.onDrop(map);
           const dropped = yield* indexes.drop(map, name, sequencer.withDeadline('map', settings));
-          if (name !== null || dropped.length === 0) return dropped;
+          if (dropped.length === 0) return dropped;
           try {
             // Writes in flight can still add entries, which would outlive the map.
-            yield* sequencer.awaitChanges(settings);
+            if (name === null) yield* sequencer.awaitChanges(settings);
+            // The purge would not see an entry whose removal is deferred, and a crash could lose that removal.
+            const from = indexPrefix(map, 1) as RecordKey;
+            const to = keyAfterPrefix(indexPrefix(map, 0xffff)) as RecordKey;
+            yield* sequencer.awaitDeferred({ from, to }, settings);
           } catch (error) {
             throw indefinite(error);
           }
