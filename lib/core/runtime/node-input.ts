@@ -65,7 +65,8 @@ export function handle(cell: NodeCell, countMax: number): number {
     if (lane === null) break;
     const message = lane.shift();
     const source = lane.takenSource;
-    const waitedMs = cell.nowMs - lane.takenArrivalMs;
+    // The second pass of a turn takes messages that have arrived since the turn read the clock.
+    const waitedMs = Math.max(0, cell.nowMs - lane.takenArrivalMs);
     mailbox.takenCount++;
     mailbox.waitedMs += waitedMs;
     if (waitedMs >= LATE_MS_MIN && waitedMs >= queueTimeoutMs(message)) {

@@ -331,6 +331,14 @@ test('backpressure: a full mailbox rejects requests as overloaded, and drops mes
   ]);
 });
 
+test('a message that has arrived since the turn read the clock adds no negative wait', (t) => {
+  const { runner, add } = createRig();
+  add(a, silent);
+  runner.deliver(client, a, samples.ClientGet, 1, 51);
+  runner.run(50, 50);
+  t.like(runner.get(a)!.mailbox, { takenCount: 1, waitedMs: 0 });
+});
+
 test('load shedding: a request that has queued for half of its timeout is rejected as overloaded', (t) => {
   const { runner, sent, add } = createRig();
   const actor = add(a, silent);
