@@ -127,7 +127,7 @@ export class ReadExchanges {
     // A coordinator reports the timeout of a read that the latency between zones may cause.
     if (settings.timeoutMs < 2 * this.options.nodes.health.zoneRoundTripMs) return false;
     // An exchange bypasses the send window, so it would overtake queued writes.
-    if (requests.queue.next !== null || this.pendingCount >= limits.clientCountMax) return false;
+    if (requests.queue.awaitsWindow || this.pendingCount >= limits.clientCountMax) return false;
     const { size } = this.exchanges;
     return size < limits.clientSentCountMax && size * EXCHANGE_BYTES < limits.linkCreditBytes;
   }

@@ -25,6 +25,8 @@ type Awaited = 'window' | 'nodes';
 export class RequestQueue {
   private readonly limits: QueueLimits;
   private readonly forWindow = new RequestList<ClientRequest>();
+  /** Other requests pass these while scans have their whole share of the window. */
+  private readonly scansForWindow = new RequestList<ClientRequest>();
   private readonly forNodes = new RequestList<ClientRequest>();
   /** The total size of the queued values. */
   bytes = 0;
@@ -39,19 +41,26 @@ export class RequestQueue {
     this.limits = limits;
   }
 
-  /** The request to send when the window has room, or `null` if none waits for that. */
-  get next(): ClientRequest | null {
-    return this.forWindow.first;
+  /** True if a request waits for room in the send window. */
+  get awaitsWindow(): boolean {
+    return this.forWindow.count + this.scansForWindow.count > 0;
+  }
+
+  /** Returns the request to send when the window has room, or `null` if none waits for that. */
+  next(admitsScan: boolean): ClientRequest | null {
+    const { first } = this.forWindow;
+    const scan = admitsScan ? this.scansForWindow.first : null;
+    return scan === null || (first !== null && first.requestId < scan.requestId) ? first : scan;
   }
 
   /** Returns a snapshot of all queued requests. */
   all(): ClientRequest[] {
-    return [...this.forWindow.all(), ...this.forNodes.all()];
+    return [...this.forNodes.all(), ...this.forWindow.all(), ...this.scansForWindow.all()];
   }
 
   hasRoom(bytes: number): boolean {
     const { clientHeldCountMax, clientHeldBytesMax } = this.limits;
-    const count = this.forWindow.count + this.forNodes.count;
+    const count = this.forWindow.count + this.scansForWindow.count + this.forNodes.count;
     // One write may exceed the limit, or a large transaction would succeed only on an idle client.
     const fits = bytes === 0 || this.bytes === 0 || this.bytes + bytes <= clientHeldBytesMax;
     return count < clientHeldCountMax && fits;
@@ -61,7 +70,8 @@ export class RequestQueue {
   add(request: ClientRequest, awaited: Awaited): void {
     this.remove(request);
     if (awaited === 'window') this.windowWaitCount++;
-    request.queuedIn = awaited === 'nodes' ? this.forNodes : this.forWindow;
+    const forWindow = request.operation === 'scan' ? this.scansForWindow : this.forWindow;
+    request.queuedIn = awaited === 'nodes' ? this.forNodes : forWindow;
     request.queuedIn.add(request);
     if (awaited === 'nodes') request.countsWaiting = true;
     this.bytes += request.bytes;
@@ -93,7 +103,7 @@ export class RequestQueue {
   *expired(nowMs: number): Generator<readonly [ClientRequest, Awaited]> {
     if (nowMs < this.dueMs) return;
     this.dueMs = Number.POSITIVE_INFINITY;
-    for (const request of [...this.forNodes.all(), ...this.forWindow.all()]) {
+    for (const request of this.all()) {
       const dueMs = this.deadlineOf(request);
       if (nowMs < dueMs) this.dueMs = Math.min(this.dueMs, dueMs);
       else yield [request, request.queuedIn === this.forNodes ? 'nodes' : 'window'];

@@ -153,9 +153,8 @@ export class ClientRequests {
       repeatedId,
     );
 
-    // The request is sent only if the window has room and no earlier request is queued.
-    const { bytes, isThrottled, settings } = request;
-    const mayBegin = !isThrottled || (this.queue.next === null && this.window.hasRoom(bytes));
+    const { isThrottled, settings } = request;
+    const mayBegin = !isThrottled || this.mayBeSentNow(request);
     const isSent = route !== null && mayBegin && this.sendFirst(request, route, nowMs);
     if (!isSent && !this.enqueue(request, route)) {
       this.table.remove(request);
@@ -194,6 +193,17 @@ export class ClientRequests {
 
   // ----------------------------------------------------------- Sending and queueing requests
 
+  private get nextQueued(): ClientRequest | null {
+    return this.queue.next(this.window.admitsScan);
+  }
+
+  /** True if the window has room for a new request, and no earlier one waits for that room. */
+  private mayBeSentNow({ operation, bytes }: ClientRequest): boolean {
+    const { window } = this;
+    if (operation === 'scan' && !window.admitsScan) return false;
+    return this.nextQueued === null && window.hasRoom(bytes);
+  }
+
   /** Sends a request for the first time. Returns `false` if the send buffer is full. */
   private sendFirst(request: ClientRequest, route: Route, nowMs: number): boolean {
     request.firstSentMs = request.countsWaiting ? request.openedMs : nowMs;
@@ -206,7 +216,7 @@ export class ClientRequests {
     this.queue.remove(request);
     this.sent.add(request);
     if (!request.isThrottled) return true;
-    this.window.onBegun(request.bytes);
+    this.window.onBegun(request.bytes, request.operation === 'scan');
     request.place = 'window';
     if (!request.isDirect) this.stalled.check(request, nowMs);
     return true;
@@ -217,7 +227,7 @@ export class ClientRequests {
     // The application may issue requests for a long time before it yields to the event loop. The
     // send buffer is flushed now, so that the nodes can start on the requests that are already in
     // it.
-    if (this.queue.next === null) this.options.link.flush();
+    if (!this.queue.awaitsWindow) this.options.link.flush();
     if (!request.isThrottled || !this.queue.hasRoom(request.bytes)) return false;
     this.queue.add(request, route === null ? 'nodes' : 'window');
     if (route === null) this.stalled.check(request, request.openedMs);
@@ -231,7 +241,7 @@ export class ClientRequests {
 
   /** Sends queued requests until the send window is full. */
   private sendQueued(): void {
-    for (let first = this.queue.next; first !== null; first = this.queue.next) {
+    for (let first = this.nextQueued; first !== null; first = this.nextQueued) {
       if (this.isClosed || !this.window.hasRoom(first.bytes)) return;
       const { link } = this.options;
       const nowMs = link.nowMs();

@@ -3,8 +3,10 @@
  * window. Slow responses and rejections shrink the window multiplicatively, and fast responses grow
  * it additively, so clients that share the nodes converge on equal windows.
  *
- * Invariant: the window always has room for one request, so every queued request is eventually
- * sent.
+ * Invariants:
+ *
+ * 1. The window always has room for one request, so every queued request is eventually sent.
+ * 2. Scans leave a part of the window to the requests for single keys, because one listing can start a scan for each partition.
  */
 import { FIRST_WINDOW_SHARE } from '../core/config/limits.ts';
 
@@ -29,6 +31,9 @@ const LATE_SHARE_MIN = 1 / 16;
  */
 const LATE_SHARE = 0.25;
 
+/** The largest fraction of the window that scans can take. */
+const SCAN_SHARE_MAX = 3 / 4;
+
 export class SendWindow {
   private readonly countMax: number;
   private readonly bytesMax: number;
@@ -37,6 +42,7 @@ export class SendWindow {
   /** True during slow start, which lasts until the first slow response or rejection of a burst. */
   private isSlowStart = true;
   private count = 0;
+  private scanCount = 0;
   private bytes = 0;
   private readonly replyBytesMax: number;
   /** The size of a reply is unknown in advance, so it is estimated from the latest values. */
@@ -67,6 +73,11 @@ export class SendWindow {
     return this.count < this.size && this.bytes + bytes <= this.bytesMax * this.share;
   }
 
+  /** True if a scan may take the room that the window has. */
+  get admitsScan(): boolean {
+    return this.scanCount < SCAN_SHARE_MAX * this.size;
+  }
+
   /** True if some requests are fewer and smaller than this many windows of the maximum size. */
   fitsIn(windowCount: number, count: number, bytes: number): boolean {
     return (
@@ -76,17 +87,19 @@ export class SendWindow {
     );
   }
 
-  onBegun(bytes: number): void {
+  onBegun(bytes: number, isScan = false): void {
     if (this.count === 0) {
       this.share = Math.min(this.share, FIRST_WINDOW_SHARE);
       this.isSlowStart = true;
     }
     this.count++;
+    if (isScan) this.scanCount++;
     this.bytes += bytes;
   }
 
-  onEnded(bytes: number): void {
+  onEnded(bytes: number, isScan = false): void {
     this.count--;
+    if (isScan) this.scanCount--;
     this.bytes -= bytes;
   }
 

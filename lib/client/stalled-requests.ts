@@ -122,7 +122,7 @@ export class StalledRequests {
     request.settings.origin?.onWait(request.hasReportedOutage ? partitionOf(request) : 'other');
     if (request.place !== 'window' || !window.fitsIn(WINDOW_COUNT_MAX, this.count, this.bytes))
       return;
-    window.onEnded(request.bytes);
+    window.onEnded(request.bytes, request.operation === 'scan');
     request.place = 'stalled';
     this.count++;
     this.bytes += request.bytes;
@@ -130,7 +130,8 @@ export class StalledRequests {
 
   /** Call this when a request is no longer in flight. */
   onEnded(request: ClientRequest): void {
-    if (request.place === 'window') this.window.onEnded(request.bytes);
+    if (request.place === 'window')
+      this.window.onEnded(request.bytes, request.operation === 'scan');
     if (request.place === 'stalled') {
       this.count--;
       this.bytes -= request.bytes;

@@ -29,6 +29,12 @@ export const waitingMutants: readonly Mutant[] = [
     'discover a split again',
     [stalled, "quorum === 'prompt' ? keysOf", 'false ? keysOf'],
   ),
+  bystanders(
+    'scans-fill-the-send-window',
+    'a write waits behind the scans of many listings',
+    'behind the scans of many listings',
+    ['lib/client/send-window.ts', 'this.scanCount < SCAN_SHARE_MAX * this.size', 'true'],
+  ),
   bystanders('waiting-import-keeps-place', 'idle imports fill the window', 'six idle imports', [
     admission,
     'this.writes.pause(place);',

@@ -37,6 +37,12 @@ test('gets that follow a whole window of sets do not have to discover a split ag
   t.is(violation?.message, undefined, violation?.story.join('\n'));
 });
 
+test('a write does not queue behind the scans of many listings during a split', async (t) => {
+  const scenario = drawScenario(69, { 'split: listings': 700, 'split: updates': SIZE });
+  const { violation } = await runBystanders({ ...scenario, partitions: 32, delayMs: 600 });
+  t.is(violation?.message, undefined, violation?.story.join('\n'));
+});
+
 test('a run without a disturbance passes, and depends only on its seed', async (t) => {
   t.log(`seed ${seed}`);
   const report = await runBystanders(drawScenario(seed, {}));
