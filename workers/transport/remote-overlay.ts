@@ -14,19 +14,23 @@ import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { findItem, type LocatedWrite } from '../../lib/maps/contract/format/item.ts';
 import { isInRange, type KeyRange } from '../../lib/maps/contract/format/key-ranges.ts';
 import { DeferredSlot, deferredSlotOf } from '../../lib/maps/contract/format/stamp-counters.ts';
-import { GROUP_COUNT_MAX } from '../../lib/maps/contract/format/transaction-limits.ts';
 import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
 import { decodeRecord } from '../../lib/maps/sequencer/requests/sequence-numbers.ts';
 import { hostTime } from '../system/host-time.ts';
 
-interface IntendedWrite extends LocatedWrite {
-  /** The error of the read that should have shown whether the nodes have a later write. */
-  readonly error?: unknown;
+/** The newest writes that the intents have for one partition. */
+interface IntendedWrites {
+  readonly all: readonly LocatedWrite[];
+  /** Those that the nodes have not replaced, or `null` until that is known. */
+  current: readonly LocatedWrite[] | null;
 }
+
+/** The number of writes of one partition that are compared with the nodes at once. */
+const COMPARED_COUNT_MAX = 16;
 
 export function addRemoteOverlay(client: Client, items: ItemAccess): void {
   /** The writes of the intents, which stay valid until the next commit. */
-  let known: { readonly commitCount: number; readonly writes: readonly IntendedWrite[] } | null =
+  let known: { readonly commitCount: number; readonly writes: readonly IntendedWrites[] } | null =
     null;
 
   async function find(
@@ -42,13 +46,33 @@ export function addRemoteOverlay(client: Client, items: ItemAccess): void {
       if (sent !== null) return sent;
       own = { commitCount: commitCount!, writes: await readIntents(client, settings) };
       const isChecked = Atomics.load(counters!, DeferredSlot.unchecked) === 0;
-      if (settings.replication.r !== 1 && isChecked) known = own;
+      if (settings.replication.r !== 1 && isChecked) keep(own, settings);
     }
-    const writes = own.writes.filter(({ location }) => isInRange(range, location.recordKey));
-    const undecided = writes.find(({ error }) => error !== undefined);
-    if (undecided === undefined) return writes;
-    known = null;
-    throw undecided.error;
+    const isWanted = ({ location }: LocatedWrite) => isInRange(range, location.recordKey);
+    // An unavailable partition must delay only the reads of its own keys.
+    const found = await Promise.all(
+      own.writes.map(
+        ({ all, current }) =>
+          current?.filter(isWanted) ?? findCurrent(client, all.filter(isWanted), settings),
+      ),
+    );
+    return found
+      .flat()
+      .sort((one, other) => (one.location.recordKey < other.location.recordKey ? -1 : 1));
+  }
+
+  /** Compares all writes with the nodes now, because the tombstone of a later delete outlasts an intent only briefly. */
+  function keep(own: NonNullable<typeof known>, settings: RequestSettings): void {
+    known = own;
+    for (const part of own.writes)
+      findCurrent(client, part.all, { ...settings, origin: undefined }).then(
+        (current) => {
+          part.current = current;
+        },
+        () => {
+          if (known === own) known = null;
+        },
+      );
   }
 
   client.overlay = new Overlay(client, {
@@ -72,8 +96,7 @@ export function addRemoteOverlay(client: Client, items: ItemAccess): void {
   });
 }
 
-/** Returns the writes of the stored intents that the nodes have not replaced, in ascending order. */
-async function readIntents(client: Client, given: RequestSettings): Promise<IntendedWrite[]> {
+async function readIntents(client: Client, given: RequestSettings): Promise<IntendedWrites[]> {
   const { ring } = client;
   const settings = { ...given, readsOnlyNodes: true };
   const home = partitionOf(ring, INTENT_PREFIX);
@@ -95,16 +118,22 @@ async function readIntents(client: Client, given: RequestSettings): Promise<Inte
       if (one.write.sequenceNumber > newestNumber) newest.set(recordKey, one);
     }
   }
-  const current: IntendedWrite[] = [];
-  await inParallel([...newest.values()], GROUP_COUNT_MAX, async (one) => {
+  const byPartition = Map.groupBy(newest.values(), ({ location }) => location.partition);
+  return Array.from(byPartition.values(), (all) => ({ all, current: null }));
+}
+
+/** Returns the writes that the nodes have not replaced. */
+async function findCurrent(
+  client: Client,
+  writes: readonly LocatedWrite[],
+  given: RequestSettings,
+): Promise<LocatedWrite[]> {
+  const settings = { ...given, readsOnlyNodes: true };
+  const current: LocatedWrite[] = [];
+  await inParallel(writes, COMPARED_COUNT_MAX, async (one) => {
     const { partition, recordKey } = one.location;
-    try {
-      const { record } = await client.get(partition, recordKey, 'quorum', settings);
-      if (findItem(record, false).sequenceNumber <= one.write.sequenceNumber) current.push(one);
-    } catch (error) {
-      // An unavailable partition must fail only the reads of its own keys.
-      current.push({ ...one, error });
-    }
+    const { record } = await client.get(partition, recordKey, 'quorum', settings);
+    if (findItem(record, false).sequenceNumber <= one.write.sequenceNumber) current.push(one);
   });
-  return current.sort((one, other) => (one.location.recordKey < other.location.recordKey ? -1 : 1));
+  return current;
 }

@@ -121,6 +121,16 @@ export const deferredMutants: readonly Mutant[] = [
       'if (counters === undefined) return false;\n      if (',
     ],
   ),
+  detectedIn('threads/shared/deferred-writes')(
+    'thread-compares-all-intended-writes',
+    'while the host is blocked, a listing of a worker thread waits for the unavailable items of other ranges',
+    'delays only its own reads',
+    [
+      'workers/transport/remote-overlay.ts',
+      'client, all.filter(isWanted), settings',
+      'client, all, settings',
+    ],
+  ),
   sweptOnHost(
     'thread-ignores-overlay',
     'the shared counters do not tell a thread about the deferred writes',

@@ -3,6 +3,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
+import { INTENT_PREFIX } from '../../../lib/core/base/address.ts';
+import { partitionOf, type Ring } from '../../../lib/core/ring/ring.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { explainKey, recordRequests } from '../../../lib/local-cluster/history/explain-key.ts';
 import {
@@ -119,6 +121,49 @@ test('a worker thread sees deferred writes while the host is blocked [slow]', as
     t.deepEqual(await result, QUORUM_READS[name], name);
   }
   t.not(held.count, 0);
+});
+
+test('while the host is blocked, an unavailable item of an intent delays only its own reads [slow]', async (t) => {
+  using held = holdDeferredWrites();
+  await using cluster = await Cluster.open({
+    ...options,
+    nodes: 6,
+    partitions: 32,
+    requestTimeoutMs: 2 * WAIT_MS_MAX,
+  });
+  const worker = await startThread(t, cluster);
+  const map = cluster.map('m');
+  const { ring } = (cluster as never as { host: { membership: { ring: Ring } } }).host.membership;
+  const holders = cluster.ring().owners[partitionOf(ring, INTENT_PREFIX)]!;
+  const groups = Array.from({ length: 100 }, (_, index) => `group ${index}`);
+  const othersOf = (group: string) =>
+    cluster.preferenceList(map, [group, 'a']).filter((id) => !holders.includes(id));
+  const unavailable = groups.find((group) => othersOf(group).length === 2)!;
+  const healthy = groups.find((group) => othersOf(group).length <= 1)!;
+  await worker.call((client) => client.map('m').get('other'));
+  await cluster.transaction(async (tx) => {
+    for (const group of [unavailable, healthy]) await tx.map(map).set([group, 'a'], group);
+  });
+  await cluster.network.partition(othersOf(unavailable).map((id) => [id]));
+  const done = new Int32Array(new SharedArrayBuffer(4));
+  const result = worker.call(
+    async (client, own, flag) => {
+      const list = (options: object) => Array.fromAsync(client.map('m').values(options));
+      const found = [
+        await list({ group: own[0] }).catch(({ code }) => code),
+        await list({ group: own[1], timeoutMs: 500 }).catch(({ name }) => name),
+      ];
+      Atomics.store(flag, 0, 1);
+      Atomics.notify(flag, 0);
+      return found;
+    },
+    [healthy, unavailable],
+    done,
+  );
+  t.not(Atomics.wait(done, 0, 0, WAIT_MS_MAX), 'timed-out');
+  t.deepEqual(await result, [[healthy], 'RingletError']);
+  t.not(held.count, 0);
+  await cluster.network.heal();
 });
 
 test('a client process sees deferred writes, also after its host is killed [slow]', async (t) => {
