@@ -90,8 +90,6 @@ export class OverlaySource implements DeferredSource {
 
   private *findLater(range: KeyRange, given: RequestSettings): Steps<readonly LocatedWrite[]> {
     const { client, deferred, time } = this.options;
-    // The read fails anyway, and must do so at once.
-    if (client.isCutOff?.(given) === true) return deferred.between(range);
     const { caller = 'scan', timeoutMs, signal } = given;
     const until = (endMs: number) => ({
       ...this.options.settings(),
@@ -106,6 +104,8 @@ export class OverlaySource implements DeferredSource {
       yield* this.awaitUnreplayed(range, settings);
       return deferred.between(range);
     }
+    // The read must fail at once. If its link heals first, it may be stale like any other single copy.
+    if (client.isCutOff?.(given) === true) return deferred.between(range);
     const lastMs = time.nowMs + timeoutMs / 4;
     this.firstCheckMs ??= time.nowMs;
     try {
@@ -134,8 +134,7 @@ export class OverlaySource implements DeferredSource {
     const { deferred, requests } = this.options;
     const writes = deferred.unreplayedIn(range);
     if (writes.length === 0) return;
-    const byPartition = new Map(writes.map(({ location }) => [location.partition, location]));
-    yield* all(Array.from(byPartition.values(), (one) => requests.probe(one, settings)));
+    yield* requests.probePartitions(writes, settings);
     const own = {
       ...settings,
       endMs: (this.options.time.nowMs + settings.endMs) / 2,

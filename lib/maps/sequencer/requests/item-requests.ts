@@ -23,7 +23,7 @@ import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { ALL_REPLICAS, type Quorum } from '../../../core/base/quorum-size.ts';
-import { type Begin, run, type Steps, sleep, wait } from '../../../core/base/steps.ts';
+import { all, type Begin, run, type Steps, sleep, wait } from '../../../core/base/steps.ts';
 import type { StepTime } from '../../../core/base/time.ts';
 import { isTransient } from '../../../core/base/transient.ts';
 import { encodeRewrite, encodeSequencedRecord } from '../../../core/clock/sequenced-record.ts';
@@ -35,6 +35,7 @@ import {
   findItem,
   type ItemLocation,
   type ItemWrite,
+  type LocatedWrite,
 } from '../../contract/format/item.ts';
 import { Semaphore } from './semaphore.ts';
 import type { TimedSettings } from './timed-settings.ts';
@@ -136,8 +137,14 @@ export class ItemRequests {
     return writes;
   }
 
-  /** Succeeds if a majority of an item's replica nodes responds. It reads the next key, because the item may be large. */
-  *probe({ partition, recordKey }: ItemLocation, settings: TimedSettings): Steps<void> {
+  /** Succeeds if a majority of the replica nodes responds in each partition of some writes. */
+  *probePartitions(writes: readonly LocatedWrite[], settings: TimedSettings): Steps<void> {
+    const byPartition = new Map(writes.map(({ location }) => [location.partition, location]));
+    yield* all(Array.from(byPartition.values(), (location) => this.probe(location, settings)));
+  }
+
+  /** Reads the key after an item, because the item may be large. */
+  private *probe({ partition, recordKey }: ItemLocation, settings: TimedSettings): Steps<void> {
     const next = { partition, recordKey: keyAfter(recordKey) };
     try {
       yield* wait(this.get(next, { ...settings, readsOnlyNodes: true }));
