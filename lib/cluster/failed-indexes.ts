@@ -4,8 +4,13 @@
  * Invariant: a report contains no values, so it omits the stored message, which can quote one.
  */
 
-import { allKeys, keyAfterPrefix, type Scan, scanRecords } from '../client/bucket/scan.ts';
-import { INDEXED_PREFIX, INTENT_PREFIX, type RecordKey } from '../core/base/address.ts';
+import { allKeys, type Scan, scanRecords } from '../client/bucket/scan.ts';
+import {
+  INDEXED_END,
+  INDEXED_PREFIX,
+  INTENT_PREFIX,
+  type RecordKey,
+} from '../core/base/address.ts';
 import { publicKey } from '../core/base/key.ts';
 import { EMPTY_VECTOR } from '../core/clock/version-vector.ts';
 import { type ErrorCode, isRingletError, quote } from '../core/errors.ts';
@@ -74,7 +79,7 @@ export async function readFailedIndexes(
   if (runningCount === 0) return null;
   const scan: Scan = {
     ...allKeys.maps,
-    ...{ from: INDEXED_PREFIX as RecordKey, to: keyAfterPrefix(INDEXED_PREFIX) as RecordKey },
+    ...{ from: INDEXED_PREFIX as RecordKey, to: INDEXED_END },
     ...{ home, isHomeOnly: true, onLost: () => {} },
   };
   const replication = 2 * runningCount > replicas.length ? majority : { ...majority, r: 1 };

@@ -2,8 +2,8 @@
  * Makes the records that maps derive from their items consistent after a data loss: the secondary
  * indexes, and the reservation of sequence numbers. Both steps can be repeated.
  */
-import { keyAfterPrefix } from '../client/bucket/scan.ts';
 import {
+  INDEXED_END,
   INDEXED_PREFIX,
   INTENT_PREFIX,
   MAP_START,
@@ -35,9 +35,6 @@ import {
 } from './store-set.ts';
 import { afterWrite, writeRecord } from './store-writes.ts';
 
-/** The key that separates the index definitions from the index entries that follow them. */
-const ENTRIES_START = keyAfterPrefix(INDEXED_PREFIX) as RecordKey;
-
 export class MapMetadata {
   private readonly ring: Ring;
   private readonly stores: StoreSet;
@@ -59,7 +56,7 @@ export class MapMetadata {
     const definitions = {
       ...entirePartitionGap(this.partition),
       from: INDEXED_PREFIX as RecordKey,
-      to: ENTRIES_START,
+      to: INDEXED_END,
     };
     for (const key of knownKeys(this.stores, definitions)) {
       if (isReset(key.slice(INDEXED_PREFIX.length))) this.markIncomplete(key);
@@ -67,11 +64,11 @@ export class MapMetadata {
     for (const store of this.stores.values()) store.commit();
     for (const store of this.stores.values()) {
       const { hints } = store;
-      for (const { partition, key } of outlinesOf(store, ENTRIES_START)) {
+      for (const { partition, key } of outlinesOf(store, INDEXED_END)) {
         if (isReset(splitRecordKey(key).name)) afterWrite(store, store.remove(partition, key));
       }
       for (const partition of partitionsOf(hints)) {
-        for (const { key } of entriesIn(hints, { partition, from: ENTRIES_START, to: null })) {
+        for (const { key } of entriesIn(hints, { partition, from: INDEXED_END, to: null })) {
           if (isReset(splitRecordKey(key).name)) afterWrite(store, hints.remove(partition, key));
         }
       }

@@ -6,6 +6,8 @@
 import { walkOutlines } from '../../actors/replica/record-walk.ts';
 import { keyAfterPrefix } from '../../lib/client/bucket/scan.ts';
 import {
+  FIRST_INTENT_KEY,
+  INDEXED_END,
   INDEXED_PREFIX,
   INTENT_PREFIX,
   keyAfter,
@@ -79,13 +81,11 @@ interface Section extends Pick<LostRecords, 'kind' | 'name'> {
   readonly end: string;
 }
 
-const DEFINITIONS_END = keyAfterPrefix(INDEXED_PREFIX);
-
 /** The sections that exist only in the partition of the transaction intents. */
 const metadataSections: readonly Section[] = [
   { kind: 'sequence', name: null, start: SEQUENCE_KEY, end: keyAfter(SEQUENCE_KEY) },
-  { kind: 'transaction', name: null, start: `${INTENT_PREFIX}0`, end: INDEXED_PREFIX },
-  { kind: 'index-definition', name: null, start: INDEXED_PREFIX, end: DEFINITIONS_END },
+  { kind: 'transaction', name: null, start: FIRST_INTENT_KEY, end: INDEXED_PREFIX },
+  { kind: 'index-definition', name: null, start: INDEXED_PREFIX, end: INDEXED_END },
 ];
 
 /** Returns the job queue that a map belongs to, or `null`. */
@@ -173,7 +173,7 @@ function describeRange(range: LostRange, sections: readonly Section[]): LostReco
   // The range may have held all records of a bucket, a map or an index, whose name is then unknown.
   const unnamed = { name: null, partition, count, hasSurvivor };
   if (from < INTENT_PREFIX) records.push({ kind: 'unknown', ...unnamed });
-  if (to === null || to > DEFINITIONS_END) records.push({ kind: 'index', ...unnamed });
+  if (to === null || to > INDEXED_END) records.push({ kind: 'index', ...unnamed });
   return records;
 }
 

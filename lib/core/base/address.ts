@@ -91,6 +91,9 @@ export function mapPrefix(name: string): string {
  */
 export const INTENT_PREFIX = String.fromCharCode(2 * MAP_MARK + 1);
 
+/** Intent records are numbered from 0, so a lost range of keys that ends here has taken none of them. */
+export const FIRST_INTENT_KEY = `${INTENT_PREFIX}0` as RecordKey;
+
 /** A bound above all keys. It is not a binary string, so it must not be passed to SQLite. */
 export const END_KEY = '\uffff' as RecordKey;
 

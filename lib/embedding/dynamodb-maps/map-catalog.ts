@@ -9,9 +9,13 @@
  */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { keyAfterPrefix } from '../../client/bucket/scan.ts';
 import type { Constraint } from '../../client/request.ts';
-import { INDEXED_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import {
+  INDEXED_END,
+  INDEXED_PREFIX,
+  type PartitionId,
+  type RecordKey,
+} from '../../core/base/address.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { asDefinite } from '../../core/errors.ts';
@@ -78,7 +82,7 @@ const HOME = 0 as PartitionId;
 /** The scan that lists the catalog records of all maps. */
 export const catalogScan: ItemScan = {
   from: INDEXED_PREFIX as RecordKey,
-  to: keyAfterPrefix(INDEXED_PREFIX) as RecordKey,
+  to: INDEXED_END,
   order: 'ascending',
   limit: Number.POSITIVE_INFINITY,
   home: HOME,

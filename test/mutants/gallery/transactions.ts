@@ -20,8 +20,8 @@ export const transactionMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/maps/sequencer/recovery/full-disk-reads.ts',
-        replace: '[...entries, ...writes]',
-        by: 'writes',
+        replace: 'for (const located of writes) {',
+        by: "for (const located of writes.filter((one) => one.location.recordKey < '\\x81')) {",
       },
     ],
     test: { file, title: 'finds the missing entries' },
