@@ -4,7 +4,13 @@
  *
  * Invariant: an error is definite only if the operation was not applied and never will be.
  */
-import { isBucketKey, type RecordKey } from '../core/base/address.ts';
+import {
+  INDEXED_END,
+  INTENT_PREFIX,
+  isBucketKey,
+  isIndexKey,
+  type RecordKey,
+} from '../core/base/address.ts';
 import { callName, show } from '../core/base/check.ts';
 import { MAJORITY } from '../core/base/quorum-size.ts';
 import { suggestion } from '../core/base/suggestion.ts';
@@ -184,12 +190,21 @@ export function needOf(
     return `${need} of ${operation === 'scan' ? "each partition's" : "the key's"} replica nodes in the local zone`;
   }
   if (strict) {
-    const ofKey = subject !== null && isBucketKey(subject) ? "the key's" : "the item's";
-    return `${count} of ${operation === 'scan' ? "each partition's" : ofKey} ${n} replica nodes`;
+    const owner = operation === 'scan' ? 'each partition' : recordNameOf(subject);
+    return `${count} of ${owner}'s ${n} replica nodes`;
   }
   const primaries =
     primaryCount > 0 ? `, including ${primaryCount} of the key's replica nodes` : '';
   return `${count} ${count === 1 ? 'node' : 'nodes'}${primaries}`;
+}
+
+/** A map call also needs records that are on other nodes than its item. */
+function recordNameOf(key: FailedRequest['subject']): string {
+  if (key === null) return 'the item';
+  if (isBucketKey(key)) return 'the key';
+  if (key.startsWith(INTENT_PREFIX)) return 'a metadata record';
+  if (!isIndexKey(key)) return 'the item';
+  return key < INDEXED_END ? 'a metadata record' : 'an index entry';
 }
 
 /** A read can fail although an intact replica exists, so the steps that lose nothing come first. */

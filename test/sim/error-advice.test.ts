@@ -119,3 +119,16 @@ test('the advice for a corrupt record starts with the steps that destroy no data
     );
   }
 });
+
+test('the error of an indexed write names the index entry if only its replica nodes are down', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 6 });
+  const map = cluster.map('m', { indexes: { n: 'n' } });
+  await cluster.settle(map.set('a', { n: 0 }));
+  const own = cluster.preferenceList(map, 'a');
+  for (const id of cluster.nodeIds) if (!own.includes(id)) await cluster.node(id).kill();
+  const messages = [];
+  for (let n = 1; n < 20; n++)
+    messages.push(await cluster.settle(map.set('a', { n })).then(() => '', String));
+  t.regex(messages.join(), /needs 2 of an index entry's 3 replica nodes/);
+  t.notRegex(messages.join(), /the item's/);
+});
