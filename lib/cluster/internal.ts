@@ -11,6 +11,7 @@ export {
   readFailedIndexes,
 } from './failed-indexes.ts';
 export { conclusionsOf } from './history/conclusions.ts';
+export { storedSiblings } from './history/conflicts.ts';
 export { describeSpans, faultSpansOf, faultsDuring } from './history/fault-spans.ts';
 export { faultsHitBy } from './history/obstacles.ts';
 export { type KeyHistory, type PastRequest, RequestHistory } from './history/request-history.ts';
@@ -24,6 +25,7 @@ export {
   type KeyReport,
   recordKeyOf,
   replicaNodesOf,
+  storedSiblingsOf,
   storedValuesOf,
 } from './key-inspection.ts';
 export { kindOfExportedLine } from './metadata-line.ts';

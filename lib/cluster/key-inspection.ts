@@ -8,6 +8,7 @@ import type { RecordKey } from '../core/base/address.ts';
 import { bytes } from '../core/base/codecs.ts';
 import type { Key, MapKey } from '../core/base/key.ts';
 import {
+  type DottedSibling,
   decodeVersionSet,
   mergeRecords,
   replicationFactorOf,
@@ -79,27 +80,9 @@ export async function inspectKey(
   const host = hostOf(cluster);
   const nameOf = nodeNames(host);
   const reader = readerOf(cluster, wanted, nowMs);
-  const { partition, recordKey } = reader.location;
-  const read = async ({ address, id: node }: HostNode): Promise<Found[]> => {
-    const own = { node, role: 'replica', hintFor: [] } as const;
-    if (!host.isUp(address)) return [{ ...own, record: undefined }];
-    try {
-      const record = await host.readRecord(address, partition, recordKey);
-      const hint = await host.readHint(address, partition, recordKey);
-      if (hint === null) return [{ ...own, record }];
-      const hintFor = hint.targets.map(nameOf);
-      return [
-        { ...own, record },
-        { node, role: 'hint', hintFor, record: hint.record },
-      ];
-    } catch (error) {
-      if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
-      return [{ ...own, record: undefined }];
-    }
-  };
-  const found = (await Promise.all(host.nodes.map(read))).flat();
-  const records = found.flatMap(({ record }) => (record instanceof Uint8Array ? [record] : []));
-  const merged = records.length === 0 ? null : records.reduce(mergeRecords);
+  const { partition } = reader.location;
+  const found = await readEverywhere(cluster, reader.location);
+  const merged = mergedOf(found);
   // A map or bucket can have its own replication factor, which only its records reveal.
   const n = merged === null ? cluster.config.replication.n : replicationFactorOf(merged);
   const { ring } = host.membership;
@@ -130,6 +113,52 @@ export async function inspectKey(
     return { ...holder, state: isCurrent ? 'current' : 'stale', ...reader.contentOf(record) };
   });
   return { partition, preferenceList: owners, holders };
+}
+
+/**
+ * Returns the versions of a bucket's key that remain once the replicas and hints of all running nodes are merged.
+ * They include tombstones and expired values. A map's item has no siblings, so its result is empty.
+ *
+ * @throws {RingletError} if the key or the name is invalid
+ */
+export async function storedSiblingsOf(
+  cluster: RunningCluster<unknown>,
+  wanted: InspectedKey,
+): Promise<readonly DottedSibling[]> {
+  if (wanted.kind === 'map') return [];
+  const merged = mergedOf(await readEverywhere(cluster, readerOf(cluster, wanted, 0).location));
+  return merged === null ? [] : siblingsOf(decodeVersionSet(merged));
+}
+
+async function readEverywhere(
+  cluster: RunningCluster<unknown>,
+  { partition, recordKey }: RecordReader['location'],
+): Promise<Found[]> {
+  const host = hostOf(cluster);
+  const nameOf = nodeNames(host);
+  const read = async ({ address, id: node }: HostNode): Promise<Found[]> => {
+    const own = { node, role: 'replica', hintFor: [] } as const;
+    if (!host.isUp(address)) return [{ ...own, record: undefined }];
+    try {
+      const record = await host.readRecord(address, partition, recordKey);
+      const hint = await host.readHint(address, partition, recordKey);
+      if (hint === null) return [{ ...own, record }];
+      const hintFor = hint.targets.map(nameOf);
+      return [
+        { ...own, record },
+        { node, role: 'hint', hintFor, record: hint.record },
+      ];
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
+      return [{ ...own, record: undefined }];
+    }
+  };
+  return (await Promise.all(host.nodes.map(read))).flat();
+}
+
+function mergedOf(found: readonly Found[]): Uint8Array | null {
+  const records = found.flatMap(({ record }) => (record instanceof Uint8Array ? [record] : []));
+  return records.length === 0 ? null : records.reduce(mergeRecords);
 }
 
 /**

@@ -1,11 +1,12 @@
 /** Explains concurrent writes, which become siblings or are lost to last-writer-wins. */
 import { shortList } from '../../core/base/short-list.ts';
 import { wallMsOfTimestamp } from '../../core/clock/hybrid-clock.ts';
+import type { DottedSibling } from '../../core/clock/version-set.ts';
 import { counterOf, type VersionVector } from '../../core/clock/version-vector.ts';
 import type { Conclusion, KeyEvidence } from './evidence.ts';
 import { describeSpans } from './fault-spans.ts';
 import { coordinatorOf, describeObstacle, nodeFaults } from './obstacles.ts';
-import { CLOCK_ERROR_MS, type PastRequest } from './request-history.ts';
+import { CLOCK_ERROR_MS, type KeyState, type PastRequest } from './request-history.ts';
 import { capitalized, describeValue, labelOf, subjectOf } from './request-text.ts';
 import { type Absence, absenceOf, whyMissed } from './stale-reads.ts';
 import { includes, isAcknowledged, liveSiblingsOf, winnerOver } from './versions.ts';
@@ -16,40 +17,78 @@ type Reason = Omit<Conclusion, 'kind'>;
 const NO_REASON: Reason = { text: '', requests: [], faults: [] };
 
 export function siblings(read: PastRequest, evidence: KeyEvidence): Conclusion | null {
-  const { requests } = evidence;
   const values = liveSiblingsOf(read, read.endMs);
   if (read.type !== 'read' || values.length < 2) return null;
-  const writes = requests.filter(
+  const origin = originOf(values, read, evidence);
+  const next = evidence.requests.find(
     (write) =>
-      isAcknowledged(write) &&
-      values.some(
-        ({ actor, counter }) =>
-          actor === write.siblings![0]!.actor && counter === write.siblings![0]!.counter,
-      ),
-  );
-  const start = `${subjectOf(read)} returned ${values.length} siblings, ${shortList(
-    values.map((one) => describeValue(read, one)),
-    ' and ',
-  )}`;
-  const isComplete = writes.length >= values.length;
-  const reason = isComplete ? whyUnseen(writes.at(-2)!, writes.at(-1)!, evidence) : NO_REASON;
-  const cause = isComplete
-    ? `: ${shortList(writes.map(labelOf), ' and ')} were concurrent, because none had a context that included another one.${reason.text}`
-    : '. They were written concurrently, but not all of their writes are recorded as acknowledged, so the cause is unknown.';
-  const next = requests.find(
-    (write) =>
-      isAcknowledged(write) &&
-      values.every((one) => includes(write.seen, { ...read, siblings: [one] })),
+      isAcknowledged(write) && values.every((one) => includes(write.seen, { siblings: [one] })),
   );
   const end = next
     ? ` ${subjectOf(next)} replaced them with ${describeValue(next, next.siblings![0]!)}.`
     : '';
   return {
     kind: 'siblings',
-    text: start + cause + end,
-    requests: [read, ...writes, ...(next ? [next] : []), ...reason.requests],
+    text: `${subjectOf(read)} returned ${origin.text}${end}`,
+    requests: [read, ...origin.requests, ...(next ? [next] : [])],
+    faults: origin.faults,
+  };
+}
+
+/**
+ * Explains the siblings that the nodes store, whether or not a read has returned them.
+ *
+ * @param others The other conclusions. If one of them explains the same siblings, the result is `null`.
+ */
+export function storedSiblings(
+  stored: KeyState,
+  evidence: KeyEvidence,
+  others: readonly Conclusion[],
+): Conclusion | null {
+  const values = liveSiblingsOf(stored, stored.endMs);
+  const isExplained = others.some(
+    ({ kind, requests: [read] }) => kind === 'siblings' && values.every((one) => has(read!, one)),
+  );
+  if (values.length < 2 || isExplained) return null;
+  const origin = originOf(values, stored, evidence);
+  return { ...origin, kind: 'siblings', text: `The key has ${origin.text}` };
+}
+
+/** Counts and lists siblings, and says which writes have created them, or that those were not recorded. */
+function originOf(
+  values: readonly DottedSibling[],
+  state: KeyState,
+  evidence: KeyEvidence,
+): Reason {
+  const list = (some: readonly DottedSibling[]): string =>
+    shortList(
+      some.map((one) => describeValue(state, one)),
+      ' and ',
+    );
+  const writes = evidence.requests.filter(
+    (write) => isAcknowledged(write) && values.some((one) => has(write, one)),
+  );
+  const start = `${values.length} siblings, ${list(values)}`;
+  const labels = shortList(writes.map(labelOf), ' and ');
+  const unknown = values.filter((one) => !writes.some((write) => has(write, one)));
+  if (unknown.length > 0) {
+    const known = writes.length === 0 ? '' : `, among others by ${labels}`;
+    const subject =
+      unknown.length > 1 ? `writes of ${list(unknown)} were` : `write of ${list(unknown)} was`;
+    const text = `${start}. They were written concurrently${known}. The ${subject} not recorded as acknowledged, so the cause is unknown.`;
+    return { text, requests: writes, faults: [] };
+  }
+  const reason = whyUnseen(writes.at(-2)!, writes.at(-1)!, evidence);
+  return {
+    text: `${start}: ${labels} were concurrent, because none had a context that included another one.${reason.text}`,
+    requests: [...writes, ...reason.requests],
     faults: reason.faults,
   };
+}
+
+/** True if a request has read or written this version. */
+function has({ siblings }: PastRequest, { actor, counter }: DottedSibling): boolean {
+  return siblings?.some((one) => one.actor === actor && one.counter === counter) === true;
 }
 
 /** Says why the context of a write did not include another write. A fault matters only if it made a read stale. */

@@ -19,7 +19,7 @@ export interface KeyEvidence {
 export interface Conclusion {
   readonly kind: 'stale-read' | 'siblings' | 'last-writer-wins' | 'failure';
   readonly text: string;
-  /** The requests that the text names. The first is its subject. */
+  /** The requests that the text names. The first is its subject, unless the subject is the stored key. */
   readonly requests: readonly PastRequest[];
   /** The faults that the text names. */
   readonly faults: readonly FaultSpan[];

@@ -17,6 +17,9 @@ export interface PastRequest extends LoggedRequest {
   readonly messages: readonly VerdictEvent[];
 }
 
+/** A key's versions at one time, as a request or an inspection of the stores has found them. */
+export type KeyState = Pick<LoggedRequest, 'key' | 'startMs' | 'endMs' | 'siblings'>;
+
 /** The period in which the log has dropped some requests of one type for a map or bucket. */
 export interface Gap {
   readonly type: LoggedRequest['type'];

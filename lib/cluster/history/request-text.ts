@@ -10,7 +10,7 @@ import { nodeOfActor, type VersionVector } from '../../core/clock/version-vector
 import { versionOf } from '../../maps/api/format/item-version.ts';
 import type { TraceSpan } from '../trace.ts';
 import { createSpans } from '../trace-spans.ts';
-import type { PastRequest } from './request-history.ts';
+import type { KeyState, PastRequest } from './request-history.ts';
 
 export type NameOf = (node: ActorAddress) => string;
 
@@ -42,11 +42,15 @@ export function describeNodes(nodes: readonly string[]): string {
   return `${nodes.length > 1 ? 'nodes' : 'node'} ${shortList(nodes.toSorted())}`;
 }
 
-export function isOfMap({ key }: PastRequest): boolean {
+export function isOfMap({ key }: KeyState): boolean {
   return splitRecordKey(key).kind === 'map';
 }
 
-export function describeValue(request: PastRequest, { value, expiresMs }: DottedSibling): string {
+export function describeValue(
+  request: KeyState,
+  { value: complete, expiresMs }: DottedSibling,
+): string {
+  const value = complete?.subarray(0, VALUE_BYTES_MAX) ?? null;
   const reader = value && isOfMap(request) ? new ByteReader(value) : null;
   if (value === null || (reader && reader.uint8() !== ItemTag.held)) return '(deleted)';
   if (expiresMs <= (Number.isFinite(request.endMs) ? request.endMs : request.startMs))

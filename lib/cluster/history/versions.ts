@@ -5,7 +5,7 @@ import { counterOf, type VersionVector } from '../../core/clock/version-vector.t
 type Request = Pick<LoggedRequest, 'startMs' | 'endMs' | 'vector' | 'siblings'>;
 
 /** True if a vector includes a write whose dot is known. */
-export function includes(vector: VersionVector, { siblings }: Request): boolean {
+export function includes(vector: VersionVector, { siblings }: Pick<Request, 'siblings'>): boolean {
   const [dot] = siblings ?? [];
   return dot !== undefined && dot.counter > 0 && counterOf(vector, dot.actor) >= dot.counter;
 }
@@ -16,7 +16,7 @@ export function isAcknowledged({ type, error }: LoggedRequest): boolean {
 
 /** Returns the values that were neither deleted nor expired at a time. */
 export function liveSiblingsOf(
-  { siblings }: Request,
+  { siblings }: Pick<Request, 'siblings'>,
   atMs: number,
 ): NonNullable<Request['siblings']> {
   return (siblings ?? []).filter(({ value, expiresMs }) => value !== null && expiresMs > atMs);

@@ -1,6 +1,7 @@
-/** Builds the answer of `explain`, for the REPL and the web UI, from the history that a cluster's host keeps. */
+/** Builds the answer of `explain`, for the REPL and the web UI, from the host's history of requests and the key's stored versions. */
 
 import type { HostHandle } from '../../../workers/internal.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
 import {
   conclusionsOf,
   describePath,
@@ -16,6 +17,8 @@ import {
   type PastRequest,
   recordKeyOf,
   replicaNodesOf,
+  storedSiblings,
+  storedSiblingsOf,
 } from '../../cluster/internal.ts';
 import type { Cluster } from '../../index.ts';
 import type { Explanation } from './explanation.ts';
@@ -26,6 +29,9 @@ const SHOWN = { conclusionCount: 5, requestCount: 12 } as const;
 
 const NOT_RECORDING =
   'This cluster has not recorded any requests. It does so while `ringlet start` runs on it without --no-history, or while a browser shows its web UI.';
+
+const NOT_READABLE =
+  'The stored versions of the key could not be read, so it is unknown whether it has siblings now.';
 
 /** Records the requests of all clients of a cluster until the result is disposed of, also after a failover. */
 export async function recordRequests(cluster: Cluster): Promise<AsyncDisposable> {
@@ -49,16 +55,14 @@ export async function explainKey(cluster: Cluster, wanted: InspectedKey): Promis
   const host = hostOf(cluster) as HostHandle;
   // This round trip lets the threads report the messages of a request that has only just finished.
   await host.networkCounters().catch(() => {});
-  const history = await host.readRequests(recordKeyOf(cluster, wanted));
-  if (history === null) return { requests: [], conclusions: [], notes: [NOT_RECORDING] };
+  const key = recordKeyOf(cluster, wanted);
+  // The stores are read first, so that the history has the acknowledged writes of their versions.
+  const siblings = await storedSiblingsOf(cluster, wanted).catch(() => null);
+  const nowMs = hostTime.wallMs;
+  const history = await host.readRequests(key);
   const { earlier, stop } = cluster.events.follow(() => {});
   stop();
-  const { requests, inFlight } = history;
-  const missing = missingRecordsOf(history, wanted.kind, earlier);
-  if (requests.length === 0) {
-    const note = `No read or write of this key in the ${wanted.kind} ${JSON.stringify(wanted.name)} is recorded.`;
-    return { requests: [], conclusions: [], notes: [note, ...missing] };
-  }
+  const { requests = [], inFlight = [] } = history ?? {};
   const nameOf = nodeNames(host);
   const evidence = {
     ...{ requests, inFlight, nameOf, faults: faultSpansOf(earlier) },
@@ -66,7 +70,9 @@ export async function explainKey(cluster: Cluster, wanted: InspectedKey): Promis
     replicas: replicaNodesOf(cluster, wanted),
   };
   const all = conclusionsOf(evidence);
-  const conclusions = all.slice(-SHOWN.conclusionCount);
+  const latest = all.slice(-SHOWN.conclusionCount);
+  const stored = storedSiblings({ key, siblings, startMs: nowMs, endMs: nowMs }, evidence, latest);
+  const conclusions = stored === null ? latest : [stored, ...latest];
   const named = [
     ...conclusions.flatMap((one) => one.requests),
     ...requests.slice(-SHOWN.requestCount),
@@ -87,16 +93,24 @@ export async function explainKey(cluster: Cluster, wanted: InspectedKey): Promis
     })),
     conclusions: conclusions.map(({ kind, text }) => ({ kind, text })),
     notes: [
-      ...(all.length === 0
+      ...(history !== null && requests.length === 0
+        ? [
+            `No read or write of this key in the ${wanted.kind} ${JSON.stringify(wanted.name)} is recorded.`,
+          ]
+        : []),
+      ...(requests.length > 0 && conclusions.length === 0
         ? ['The recorded requests show no stale read, sibling, lost write or failure.']
         : []),
-      ...(all.length > conclusions.length
-        ? [`These are the last ${conclusions.length} of ${all.length} findings.`]
+      ...(all.length > latest.length
+        ? [
+            `These are the last ${conclusions.length} of ${all.length + conclusions.length - latest.length} findings.`,
+          ]
         : []),
       ...(shown.length < requests.length
         ? [`${shown.length} of the ${requests.length} recorded requests are shown.`]
         : []),
-      ...missing,
+      ...(history === null ? [NOT_RECORDING] : missingRecordsOf(history, wanted.kind, earlier)),
+      ...(siblings === null ? [NOT_READABLE] : []),
     ],
   };
 }

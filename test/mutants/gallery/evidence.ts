@@ -33,6 +33,12 @@ export const evidenceMutants: readonly Mutant[] = [
     { file: explain, title: 'a map call that times out' },
   ),
   tested(
+    'explain-ignores-stored-siblings',
+    'siblings that no recorded read has returned are not explained',
+    [`${history}/conflicts.ts`, 'values.length < 2 || isExplained', 'true'],
+    { file: explain, title: 'stored siblings are explained' },
+  ),
+  tested(
     'history-hides-gap',
     'the history drops requests without saying so',
     [`${history}/request-history.ts`, 'this.addGap(request);', ''],

@@ -82,6 +82,50 @@ test.serial('siblings name their writes, and hints show their delivery', async (
 });
 
 test.serial(
+  'stored siblings are explained once, whether or not a read has returned them',
+  async (t) => {
+    const { cluster, said, at } = await open(t, { requestTimeoutMs: 60_000 });
+    const [first, second] = cluster.preferenceList(at(), 'k');
+    await cluster.network.partition([[first!]]);
+    await at().put('k', 'book', { coordinator: first, w: 1 });
+    await at().put('k', 'pen', { coordinator: second, w: 1 });
+    const concurrent = /^The key has 2 siblings, .*: write 1 and write 2 were concurrent[^\n]*$/;
+    t.regex(await said(), concurrent, 'no single replica has both');
+    await cluster.network.heal();
+    await cluster.repair();
+    t.regex(await said(), concurrent);
+    const { context } = await at().get('k', { r: 3 });
+    t.regex(await said(), /^Read 3 returned 2 siblings[^\n]*$/);
+    await at().put('k', 'ink'.repeat(100), { w: 3 });
+    t.regex(
+      await said(),
+      /^The key has 3 siblings, .*"(ink)+….*write 1.*write 2.*write 4 were concurrent/,
+    );
+    await at().delete('k', { context, w: 3 });
+    t.notRegex(await said(), /The key has/, 'a tombstone is no sibling');
+  },
+);
+
+test.serial('stored siblings whose writes were not recorded are reported as such', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 3, threads: 0, durability: 'memory' });
+  const bucket = cluster.bucket('b', { codec: string });
+  const explain = async () =>
+    (await explainKey(cluster, { kind: 'bucket', name: 'b', key: 'k' })).conclusions.map(
+      ({ text }) => text,
+    );
+  for (const value of ['book', 'pen']) await bucket.put('k', value, { coordinator: 'a' });
+  const unrecorded = /The writes of "\w+" and "\w+" were not recorded/;
+  t.regex(String(await explain()), unrecorded, 'nothing is being recorded');
+  await using _ = await recordRequests(cluster);
+  t.regex(String(await explain()), unrecorded, 'the key has no recorded request');
+  await bucket.put('k', 'ink');
+  t.regex(
+    String(await explain()),
+    /^The key has 3 siblings.* concurrently, among others by write 1\. The writes of/,
+  );
+});
+
+test.serial(
   'a plain overwrite loses nothing to last-writer-wins, even on slow links',
   async (t) => {
     const { cluster, said, at } = await open(t);
