@@ -66,7 +66,7 @@ warm-up. An event is one of these commands of "ringlet start":
   nodes        kill, restart, wipe, freeze, thaw, slow-disk, skew
   instances    kill, restart, freeze, thaw and skew, with --simulated and a
                module that has start(), as in "5s kill app-1 after call 2"
-  network      partition, isolate, link, heal
+  network      partition, isolate, link, block, unblock, heal
   ring         join, leave, replace, remove, weight, rack, plan, commit, pause,
                resume, cancel
   maintenance  repair, backup

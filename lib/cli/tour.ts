@@ -8,13 +8,15 @@
  */
 import { hostTime } from '../../workers/system/host-time.ts';
 import { shortList } from '../core/base/short-list.ts';
+import { applyFault, type FaultTarget } from '../scenarios/apply-fault.ts';
+import type { Fault } from '../scenarios/fault.ts';
 import { ExitStatus } from '../terminal/exit.ts';
 import { addCounts, Latencies, type OperationSummary } from '../terminal/latencies.ts';
 import { type ClusterArguments, clusterOptionsOf, clusterSettings } from '../terminal/options.ts';
 import { formatCount, formatMs, formatTable, type Output, plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { FaultInjector, minoritySplit } from './demo/chaos/fault-injector.ts';
+import { minoritySplit } from './demo/chaos/fault-injector.ts';
 import { basketCodec, mergeBaskets, Shoppers } from './demo/shoppers.ts';
 
 /** The options of `ringlet tour`, as parsed by Commander. */
@@ -47,8 +49,8 @@ interface Phase {
   readonly narration: readonly string[];
   /** The phase's fraction of the tour's duration. */
   readonly fraction: number;
-  /** Injects or clears a fault at the start of the phase. */
-  readonly enter?: (faults: FaultInjector, forMs: number) => Promise<void>;
+  /** The fault that is injected or removed at the start of the phase. */
+  readonly fault?: Fault;
 }
 
 function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
@@ -74,7 +76,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
               'that changes on both sides now has two versions, called siblings.',
             ],
       fraction: 0.2,
-      enter: (faults, forMs) => faults.partition(forMs, cut),
+      ...(cut !== null && { fault: { type: 'partition', groups: cut } }),
     },
     {
       name: 'healed',
@@ -88,7 +90,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
               'reads a cart with siblings merges them, so that no item is dropped.',
             ],
       fraction: 0.15,
-      enter: (faults) => faults.heal(),
+      fault: { type: 'heal' },
     },
     {
       name: 'a node down',
@@ -103,7 +105,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
             ]),
       ],
       fraction: 0.25,
-      enter: (faults, forMs) => faults.kill(forMs, node),
+      fault: { type: 'kill', names: [node] },
     },
     {
       name: 'restarted',
@@ -113,7 +115,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
         ...(sides === null ? [] : ['The other nodes deliver their hints, and it catches up.']),
       ],
       fraction: 0.2,
-      enter: (faults) => faults.restart(),
+      fault: { type: 'restart', names: [node] },
     },
   ];
 }
@@ -160,9 +162,7 @@ export async function tour(given: TourArguments, terminal: Terminal): Promise<Ex
     output.say();
     const store = cluster.bucket('baskets', { codec: basketCodec, resolve: mergeBaskets });
     const shoppers = new Shoppers(store, config.seed, terminal.signal);
-    // The fault injector's events are not printed, because each phase narrates its own fault.
-    const faults = new FaultInjector(cluster, () => {});
-    const results = await runPhases(phasesOf(cluster.nodeIds), given, shoppers, faults, output);
+    const results = await runPhases(phasesOf(cluster.nodeIds), given, shoppers, cluster, output);
     const { siblingsResolved, indefinite, writes: acknowledged } = shoppers.store.counts;
     const outcome: Outcome = {
       phases: Object.fromEntries(results.map(({ name, total }) => [name, total])),
@@ -180,12 +180,12 @@ export async function tour(given: TourArguments, terminal: Terminal): Promise<Ex
   });
 }
 
-/** Runs the clients through all phases, and finally clears all faults. */
+/** Runs the clients through all phases, the last of which leaves no fault. */
 async function runPhases(
   phases: readonly Phase[],
   given: TourArguments,
   shoppers: Shoppers,
-  faults: FaultInjector,
+  cluster: FaultTarget,
   output: Output,
 ): Promise<PhaseResult[]> {
   const results: PhaseResult[] = [];
@@ -196,8 +196,8 @@ async function runPhases(
   );
   const shopping = shoppers.shop(given.clients);
   try {
-    for (const { name, title, narration, fraction, enter } of phases) {
-      await enter?.(faults, totalMs);
+    for (const { name, title, narration, fraction, fault } of phases) {
+      if (fault !== undefined) await applyFault(fault, cluster);
       const startMs = performance.now();
       const time = `${((startMs - started) / 1000).toFixed(1)} s`;
       for (const [index, line] of narration.entries()) {
@@ -213,7 +213,6 @@ async function runPhases(
     shoppers.stop();
     progress.stop();
     await shopping;
-    await faults.end();
   }
   return results;
 }

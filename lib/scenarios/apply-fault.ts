@@ -1,9 +1,13 @@
-/** Applies a fault to the nodes or the network of a cluster. It resolves all names first, so an unknown one changes nothing. */
+/**
+ * Applies a fault to the nodes or the network of a real or simulated cluster. It also runs in a browser.
+ *
+ * Invariant: all names are resolved first, so an unknown one changes nothing.
+ */
 
 import { assert } from '../core/base/assert.ts';
-import type { Cluster, ClusterNetwork, ClusterNode, NetworkFault } from '../index.ts';
+import type { ClusterNetwork, LinkControl, NetworkFault } from '../simulator.ts';
 import { type Fault, isSimulatedFault } from './fault.ts';
-import { topologyOf } from './topology.ts';
+import { type Names, type RingSource, topologyOf } from './topology.ts';
 
 const NODE_METHODS = {
   kill: 'kill',
@@ -16,11 +20,16 @@ const NODE_METHODS = {
 
 type NodeMethod = (typeof NODE_METHODS)[keyof typeof NODE_METHODS];
 
-export interface FaultTarget extends Pick<Cluster, 'nodeIds' | 'ring'> {
-  node(id: string): Pick<ClusterNode<unknown>, NodeMethod | 'isUp' | 'slowDisk' | 'skewClock'>;
-  readonly network: Pick<ClusterNetwork, 'partition' | 'heal'> & {
+/** The methods of a simulated node are synchronous, so their results are `unknown`. */
+export interface FaultTarget extends RingSource {
+  node(id: string): Readonly<Record<NodeMethod, () => unknown>> & {
+    readonly isUp: boolean;
+    slowDisk(delayMs: number): unknown;
+    skewClock(skewMs: number): unknown;
+  };
+  readonly network: Pick<ClusterNetwork, 'partition' | 'block' | 'unblock' | 'heal'> & {
     faults(): Promise<readonly NetworkFault[]>;
-    link(from: string, to: string): Pick<ReturnType<ClusterNetwork['link']>, 'set'>;
+    link(from: string, to: string): Pick<LinkControl, 'set'>;
   };
 }
 
@@ -44,8 +53,16 @@ export async function applyFault(fault: Fault, target: FaultTarget): Promise<rea
       return applyToAll(topology.selectLinks(fault.from, fault.to), (link) =>
         network.link(...link).set(fault.settings),
       ).then(() => []);
-    case 'isolate':
-      return isolate(topology.selectIsolated(fault.names), target);
+    case 'block':
+    case 'unblock':
+      await network[fault.type](...topology.selectEnds(fault.from, fault.to));
+      return [];
+    case 'isolate': {
+      const ids = topology.selectIsolated(fault.names);
+      const groups = groupsOf(await network.faults(), target.nodeIds);
+      await network.partition(groupsThatIsolate(ids, groups));
+      return ids;
+    }
     case 'slow-disk':
       return applyToAll(topology.select(fault.names), (id) => target.node(id).slowDisk(fault.ms));
     case 'skew':
@@ -60,20 +77,19 @@ export async function applyFault(fault: Fault, target: FaultTarget): Promise<rea
   }
 }
 
-/** Cuts nodes off from all others, in addition to any existing partition. */
-async function isolate(
-  ids: readonly string[],
-  { network, nodeIds }: FaultTarget,
-): Promise<readonly string[]> {
-  const existing = (await network.faults()).find((fault) => fault.type === 'partition');
-  const groups = existing?.groups ?? [nodeIds];
+/** Returns the groups of the network partition. Without a partition, all nodes form one group. */
+export function groupsOf(faults: readonly NetworkFault[], nodeIds: Names): readonly Names[] {
+  return faults.find((fault) => fault.type === 'partition')?.groups ?? [nodeIds];
+}
+
+/** Returns the argument of `network.partition` that cuts nodes off from all others, and keeps the given groups apart. */
+export function groupsThatIsolate(ids: Names, groups: readonly Names[]): Names[] {
   const split = [
     ...groups.map((group) => group.filter((id) => ids.includes(id))),
     ...groups.map((group) => group.filter((id) => !ids.includes(id))),
   ].filter((group) => group.length > 0);
   // The last group is left implicit, so that nodes that join later belong to it.
-  await network.partition(split.slice(0, -1));
-  return ids;
+  return split.slice(0, -1);
 }
 
 /**
@@ -82,7 +98,7 @@ async function isolate(
  */
 async function applyToAll<T>(
   items: readonly T[],
-  act: (item: T) => Promise<void>,
+  act: (item: T) => unknown,
 ): Promise<readonly T[]> {
   const outcomes = await Promise.allSettled(items.map(async (item) => act(item)));
   const failure = outcomes.find((outcome) => outcome.status === 'rejected');

@@ -39,17 +39,20 @@ export class FaultTimeline {
       case 'heal':
         return [{ type: 'heal' }];
       case 'set-link':
-      case 'reset-link':
-      case 'block':
-      case 'unblock': {
+      case 'reset-link': {
         const isSet = Object.keys(event.settings ?? {}).length > 0;
-        const settings = isSet ? event.settings! : { loss: Number(event.type === 'block') };
+        const settings = isSet ? event.settings! : { loss: 0 };
         return event.links.map(({ from, to }) => ({
           type: 'link',
           from: [from],
           to: [to],
           settings,
         }));
+      }
+      case 'block':
+      case 'unblock': {
+        const { type } = event;
+        return event.links.map(({ from, to }) => ({ type, from: [from], to: [to] }));
       }
       default:
         return [];

@@ -6,11 +6,11 @@
  * arguments before it acts, so an unknown name changes nothing.
  */
 import { show } from '../core/base/check.ts';
+import { InputError } from '../core/base/input-error.ts';
 import { shortList } from '../core/base/short-list.ts';
 import { suggestion } from '../core/base/suggestion.ts';
 import { isZone, zonesOf } from '../core/config/zones.ts';
-import type { Cluster } from '../index.ts';
-import { InputError } from '../terminal/exit.ts';
+import type { ClusterRingMember } from '../simulator.ts';
 
 /** The names of nodes and zones. */
 export type Names = readonly string[];
@@ -19,6 +19,12 @@ export interface PlacedNode {
   readonly id: string;
   readonly rack: string | null;
   readonly isLeaving: boolean;
+}
+
+/** The part of a real or simulated cluster that says which nodes it has, and in which racks. */
+export interface RingSource {
+  readonly nodeIds: readonly string[];
+  ring(): { readonly members: readonly Pick<ClusterRingMember, 'id' | 'status' | 'rack'>[] };
 }
 
 /** The names that select nodes at one moment. */
@@ -82,6 +88,13 @@ export class Topology {
     );
   }
 
+  /** Resolves the arguments of `block` and `unblock`, which must name at least one link. */
+  selectEnds(from: Names, to: Names): [sources: string[], targets: string[]] {
+    const [sources, targets] = [this.select(from), this.select(to)];
+    if (new Set([...sources, ...targets]).size > 1) return [sources, targets];
+    throw new InputError(`Node ${sources[0]} has no link to itself. Name two different nodes.`);
+  }
+
   /** Returns the link from each node of `from` to each other node of `to`. */
   selectLinks(from: Names, to: Names): (readonly [from: string, to: string])[] {
     const [sources, targets] = [this.select(from), this.select(to)];
@@ -106,7 +119,7 @@ export class Topology {
 }
 
 /** Returns the current nodes of a cluster with their racks. A removed node is in no rack. */
-export function placedNodesOf(target: Pick<Cluster, 'nodeIds' | 'ring'>): PlacedNode[] {
+export function placedNodesOf(target: RingSource): PlacedNode[] {
   const members = target.ring().members.filter(({ status }) => status !== 'removed');
   const byId = new Map(members.map((member) => [member.id, member]));
   return target.nodeIds.map((id) => {
@@ -115,7 +128,7 @@ export function placedNodesOf(target: Pick<Cluster, 'nodeIds' | 'ring'>): Placed
   });
 }
 
-export function topologyOf(target: Pick<Cluster, 'nodeIds' | 'ring'>): Topology {
+export function topologyOf(target: RingSource): Topology {
   return new Topology(placedNodesOf(target));
 }
 

@@ -7,6 +7,7 @@
 
 import { SAME_SIGNAL_MS, stopSignals } from '../../workers/system/signals.ts';
 import { resourceAdviceFor } from '../../workers/system/system-errors.ts';
+import { InputError } from '../core/base/input-error.ts';
 import {
   adviceOf,
   asSentence,
@@ -28,12 +29,7 @@ export const ExitStatus = {
 } as const;
 export type ExitStatus = (typeof ExitStatus)[keyof typeof ExitStatus];
 
-/**
- * An error for an invalid argument, file or other input. Only its message is printed, on one line.
- */
-export class InputError extends Error {
-  override readonly name = 'InputError';
-}
+export { InputError };
 
 /**
  * Runs `work`, and converts any error into an {@link InputError}.

@@ -131,7 +131,12 @@ test.serial(
         'memory',
       );
     await check(['1 join g,h rack=zone-4', '2 weight zone-4 2', '3 kill g,h', '4 remove zone-4']);
-    await check(['1 replace zone-1 g,h', '2 link zone-1 h loss=1', '3 quorum r=1 w=1']);
+    await check([
+      '1 replace zone-1 g,h',
+      '2 link zone-1 h loss=1',
+      '2 block g h',
+      '3 quorum r=1 w=1',
+    ]);
     for (const [message, ...at] of [
       [/"zone-4" at that time.*zone-1, zone-2, zone-3/, '1 kill a,zone-4', '2 join g rack=zone-4'],
       [/node g would be in rack "zone2"/, '1 join g rack=zone2'],

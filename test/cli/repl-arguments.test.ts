@@ -13,7 +13,7 @@ const COMPLETE_LINES = [
   ...['get k', 'delete k', 'keys k', 'watch k', 'use map m', 'maps', 'buckets', 'location a'],
   ...['quorum r=1', 'quorum default', 'jobs q dead', 'job q one', 'job-pause q', 'job-resume q'],
   ...['job-retry q state=dead', 'job-cancel q state=waiting', 'job-remove q state=dead'],
-  'skew a -2s',
+  ...['skew a -2s', 'block a b', 'unblock a b'],
   ...['kill a', 'restart a', 'wipe a', 'slow-disk a 1ms', 'partition a|b', 'isolate a', 'heal'],
   ...['link a b loss=1', 'freeze a', 'thaw a', 'join x weight=2', 'leave a', 'replace a x'],
   ...['remove a', 'weight a 2', 'rack a r', 'plan', 'preview', 'commit', 'discard', 'pause a 1'],

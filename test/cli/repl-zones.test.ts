@@ -24,7 +24,7 @@ test.serial("the REPL's fault commands and `stats` accept zones and lists of nod
 });
 
 test.serial('network faults accept zones, and `isolate` keeps earlier partitions', async (t) => {
-  const { run, rejects } = await openReplCluster(t, ZONED);
+  const { cluster, run, rejects } = await openReplCluster(t, ZONED);
   const faultAfter = async (...lines: string[]) => (await run('heal', ...lines, 'status'))[7];
   t.is(await faultAfter('partition zone-1|zone-2,c'), 'Network partition: a,d|b,e,c|f');
   t.is(await faultAfter('isolate zone-1', 'isolate b'), 'Network partition: b|a,d|c,e,f');
@@ -32,6 +32,13 @@ test.serial('network faults accept zones, and `isolate` keeps earlier partitions
   await rejects('partition zone-1|d', /Node d appears twice/);
   await rejects('isolate zone-1,zone-2,zone-3', /nothing to isolate them from/);
   await rejects('link a a loss=1', /to itself/);
+  await rejects('block a a', /to itself/);
+  await run('heal', 'link a b latencyMs=1', 'block zone-1 b,c', 'unblock a zone-2,c');
+  t.deepEqual(await cluster.network.faults(), [
+    { type: 'link', from: 'a', to: 'b', settings: { latencyMs: 1 } },
+    ...['b', 'c'].map((to) => ({ type: 'block', from: 'd', to })),
+  ]);
+  t.regex((await run('events timeline')).join('\n'), /s block d c\n[\d.]+s unblock a b\n/);
 });
 
 test.serial(

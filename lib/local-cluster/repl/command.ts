@@ -2,6 +2,7 @@
  * The types that all REPL commands share: the cluster that they act on, their arguments and their
  * output.
  */
+
 import type { FailedIndexReport, KeyReport } from '../../../workers/internal.ts';
 import type { Key } from '../../core/base/key.ts';
 import type { MemoryUse } from '../../core/base/memory-use.ts';
@@ -10,8 +11,6 @@ import type {
   ClusterConfig,
   ClusterEvents,
   ClusterRing,
-  LinkSettings,
-  NetworkFault,
   RepairOptions,
   RepairResult,
   Replication,
@@ -22,6 +21,7 @@ import type {
   VerifyReport,
 } from '../../index.ts';
 import type { QueueSource } from '../../jobs/find-queues.ts';
+import type { FaultTarget } from '../../scenarios/apply-fault.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Explanation } from '../history/explanation.ts';
 
@@ -138,11 +138,7 @@ export interface ReplTarget {
   readonly config: Pick<ClusterConfig, 'seed' | 'durability' | 'requestTimeoutMs'>;
   /** Returns the source of the maps in which the job commands look for queues. */
   queuesAt(location: string | null): QueueSource;
-  readonly network: {
-    partition(groups: readonly (readonly string[])[]): Promise<void>;
-    heal(): Promise<void>;
-    link(from: string, to: string): { set(settings: Partial<LinkSettings>): Promise<void> };
-    faults(): Promise<readonly NetworkFault[]>;
+  readonly network: FaultTarget['network'] & {
     counters(): Promise<readonly { readonly dropped: Readonly<Record<string, number>> }[]>;
   };
   readonly events: Pick<ClusterEvents, 'follow'>;

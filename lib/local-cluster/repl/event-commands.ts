@@ -1,6 +1,7 @@
 /** The REPL commands that print the event log: `events`, and `corrupt` for the repair that it causes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
+import { applyFault } from '../../scenarios/apply-fault.ts';
 import { FaultTimeline } from '../../scenarios/fault-timeline.ts';
 import { topologyOf } from '../../scenarios/topology.ts';
 import type { LoggedEvent, TimedEvent } from '../../sim/internal.ts';
@@ -74,7 +75,7 @@ async function corruptNode(target: ReplTarget, id: string): Promise<string[]> {
   const node = target.node(id);
   const isSettled = () => ['repaired', 'records-lost'].includes(events.at(-1)?.type ?? '');
   try {
-    await node.corrupt();
+    await applyFault({ type: 'corrupt', names: [id] }, target);
     const endMs = performance.now() + REPAIR_WAIT_MS;
     do await sleep(POLL_MS);
     while (node.isUp && !isSettled() && performance.now() < endMs);

@@ -5,7 +5,7 @@
 
 import { shortList } from '../../core/base/short-list.ts';
 import { applyFault } from '../../scenarios/apply-fault.ts';
-import { parseDiskDelay, parseFault, parseSkew } from '../../scenarios/fault.ts';
+import { parseDiskDelay, parseFault, parseSkew } from '../../scenarios/parse-fault.ts';
 import { splitNames, topologyOf } from '../../scenarios/topology.ts';
 import {
   type CommandOutput,
@@ -101,6 +101,18 @@ export function faultCommands(target: ReplTarget): ReplCommands {
       'FROM TO NAME=NUMBER …',
       'inject faults into the links from some nodes to others, in that direction only, such as latencyMs=40 jitterMs=10 loss=0.01',
       reportLinks,
+    ),
+    command(
+      'block',
+      'FROM TO',
+      'drop all messages from some nodes to others, in that direction only',
+      (_, from, to) => done(`The links from ${from} to ${to} are blocked.`, 'blocked'),
+    ),
+    command(
+      'unblock',
+      'FROM TO',
+      'undo `block`; partitions and other link faults remain',
+      (_, from, to) => done(`Any blocks from ${from} to ${to} are removed.`, 'unblocked'),
     ),
     command('freeze', 'NODES', 'suspend nodes, as in a long GC pause', wereUnlessDown('paused')),
     command('thaw', 'NODES', 'let frozen nodes continue', wereUnlessDown('resumed')),

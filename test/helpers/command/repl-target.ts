@@ -51,11 +51,6 @@ export function createTarget({
   const node = (id: string) => ({
     ...faults.node(id),
     isUp: id !== 'b',
-    corrupt: async () => {},
-    pause: async () => {},
-    resume: async () => {},
-    slowDisk: async () => {},
-    skewClock: async () => {},
     diskDelayMs: async () => 0,
   });
   return {
@@ -74,16 +69,7 @@ export function createTarget({
     replicas: async () => ({ partition: 0, preferenceList: [], holders: [] }),
     queuesAt: () => queues,
     nodeIds: faults.nodeIds,
-    network: {
-      ...faults.network,
-      link: (from, to) => ({
-        set: async (settings) => {
-          log.push(`${from}>${to} ${JSON.stringify(settings)}`);
-        },
-      }),
-      faults: async () => [],
-      counters: async () => [],
-    },
+    network: { ...faults.network, counters: async () => [] },
     events: { follow: () => ({ earlier: [], stop() {} }) },
     node,
     plan,

@@ -7,7 +7,7 @@ import {
 import { parseEvent } from '../../../lib/benchmarking/engine/timeline/events.ts';
 import { parseCommand } from '../../../lib/local-cluster/repl/repl.ts';
 import { drawChaos, parseChaos } from '../../../lib/scenarios/chaos.ts';
-import { parseFault } from '../../../lib/scenarios/fault.ts';
+import { parseFault } from '../../../lib/scenarios/parse-fault.ts';
 import { faultAt } from '../../../lib/scenarios/player.ts';
 import { type RunCase, timelineMoves } from '../../../lib/scenarios/timeline-moves.ts';
 import { Topology } from '../../../lib/scenarios/topology.ts';

@@ -1,4 +1,4 @@
-/** The scripted faults of `ringlet tour` and `ringlet replay`. */
+/** The scripted faults of `ringlet replay`. */
 import test from 'ava';
 import { FaultInjector, minoritySplit } from '../../../lib/cli/demo/chaos/fault-injector.ts';
 import { faultTarget } from '../../helpers/command/fault-target.ts';
@@ -28,12 +28,12 @@ test('fault injector: a network partition heals when its duration expires', asyn
   t.deepEqual(log, ['cut ab|cde', 'heal']);
 });
 
-test('fault injector: a chosen node is killed, and is restarted only once', async (t) => {
+test('fault injector: a killed node is restarted only once', async (t) => {
   const log: string[] = [];
   const told: string[] = [];
-  const faults = new FaultInjector(faultTarget(log), (event) => told.push(event));
-  await faults.partition(60_000, [['a'], ['b', 'c']]);
-  await faults.kill(60_000, 'b');
+  const faults = new FaultInjector(faultTarget(log, ['a', 'b', 'c']), (event) => told.push(event));
+  await faults.partition(60_000);
+  await faults.kill(60_000);
   await Promise.all([faults.restart(), faults.restart()]);
   await faults.end();
   t.deepEqual(log, ['cut a|bc', 'kill b', 'restart b', 'heal']);

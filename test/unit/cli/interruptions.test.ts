@@ -5,7 +5,7 @@ import {
   interruptionsOf,
   periodsOf,
 } from '../../../lib/benchmarking/engine/trial/interruptions.ts';
-import { parseFault } from '../../../lib/scenarios/fault.ts';
+import { parseFault } from '../../../lib/scenarios/parse-fault.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 

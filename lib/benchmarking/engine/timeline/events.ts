@@ -6,12 +6,8 @@ import { messageOf, quote } from '../../../core/errors.ts';
 import { type ParsedCommand, withoutComment } from '../../../local-cluster/repl/parse.ts';
 import { parseCommand } from '../../../local-cluster/repl/repl.ts';
 import { CHAOS_SECONDS, type ChaosRequest, parseChaos } from '../../../scenarios/chaos.ts';
-import {
-  type Fault,
-  parseFault,
-  parseSimulatedFault,
-  SIMULATED_TYPES,
-} from '../../../scenarios/fault.ts';
+import { type Fault, SIMULATED_TYPES } from '../../../scenarios/fault.ts';
+import { parseFault, parseSimulatedFault } from '../../../scenarios/parse-fault.ts';
 import { faultAt } from '../../../scenarios/player.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { readText, type TextFormat } from '../../../terminal/input/text-input.ts';
@@ -43,7 +39,7 @@ interface TimelineArguments {
 /** The commands of a timeline. The REPL's other commands only read state or need a user. */
 const COMMAND_NAMES: readonly string[] = [
   ...['kill', 'restart', 'wipe', 'freeze', 'thaw', 'slow-disk', 'skew'],
-  ...['partition', 'isolate', 'link', 'heal', 'quorum'],
+  ...['partition', 'isolate', 'link', 'block', 'unblock', 'heal', 'quorum'],
   ...['join', 'leave', 'replace', 'remove', 'weight', 'rack', 'plan', 'commit'],
   ...['pause', 'resume', 'cancel', 'repair', 'backup', 'rate', 'chaos'],
   ...SIMULATED_TYPES,

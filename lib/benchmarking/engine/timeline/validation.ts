@@ -193,6 +193,8 @@ function checkFault(fault: Fault, topology: Topology, durability: Durability): v
   if (fault.type === 'slow-disk') checkDiskDelay(fault.ms, durability);
   else if (fault.type === 'partition') topology.selectGroups(fault.groups);
   else if (fault.type === 'isolate') topology.selectIsolated(fault.names);
+  else if (fault.type === 'block' || fault.type === 'unblock')
+    topology.selectEnds(fault.from, fault.to);
   else if (fault.type === 'link') {
     const { nodeIds } = topology;
     const addressOf = (id: string) => nodeIds.indexOf(id) as ActorAddress;

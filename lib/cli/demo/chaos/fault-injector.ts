@@ -1,19 +1,10 @@
 /**
- * Fault injection for `ringlet tour` and `ringlet replay`. It partitions and heals the network, and
+ * Fault injection for `ringlet replay`. It partitions and heals the network, and
  * kills and restarts a node.
  *
  * Invariant: after `end()`, the network is healed and every node is running.
  */
-
-/** The part of the cluster API that fault injection needs. */
-interface FaultTarget {
-  readonly nodeIds: readonly string[];
-  readonly network: {
-    partition(groups: readonly (readonly string[])[]): unknown;
-    heal(): unknown;
-  };
-  node(id: string): { kill(): Promise<unknown>; restart(): Promise<unknown> };
-}
+import { applyFault, type FaultTarget } from '../../../scenarios/apply-fault.ts';
 
 /** The groups of nodes that a network partition separates. */
 type NetworkPartition = readonly (readonly string[])[];
@@ -50,16 +41,13 @@ export class FaultInjector {
 
   /**
    * Partitions the network unless it is already partitioned, and heals it after at most
-   * `healAfterMs`. By default, 40% of the nodes are separated from the rest.
+   * `healAfterMs`.
    */
-  async partition(
-    healAfterMs: number,
-    partition = minoritySplit(this.target.nodeIds),
-  ): Promise<void> {
+  async partition(healAfterMs: number): Promise<void> {
+    const partition = minoritySplit(this.target.nodeIds);
     if (partition === null || this.isPartitioned) return;
-    const { network } = this.target;
     this.isPartitioned = true;
-    await network.partition(partition);
+    await applyFault({ type: 'partition', groups: partition }, this.target);
     this.onEvent(`links cut: ${partition.map((group) => group.join(' ')).join(' | ')}`);
     this.healTimer = this.after(healAfterMs, () => this.heal());
   }
@@ -68,18 +56,16 @@ export class FaultInjector {
     if (!this.isPartitioned) return;
     clearTimeout(this.healTimer);
     this.isPartitioned = false;
-    await this.target.network.heal();
+    await applyFault({ type: 'heal' }, this.target);
     this.onEvent('links healed');
   }
 
-  /**
-   * Kills a node unless one is already down, and restarts it after at most `restartAfterMs`. By
-   * default, the node in the middle of the list is killed.
-   */
-  async kill(restartAfterMs: number, node: string = middle(this.target.nodeIds)): Promise<void> {
+  /** Kills the middle node unless it is already down, and restarts it after at most `restartAfterMs`. */
+  async kill(restartAfterMs: number): Promise<void> {
     if (this.downNode !== null) return;
+    const node = middle(this.target.nodeIds);
     this.downNode = node;
-    await this.target.node(node).kill();
+    await applyFault({ type: 'kill', names: [node] }, this.target);
     this.onEvent(`node ${node} killed`);
     this.restartTimer = this.after(restartAfterMs, () => this.restart());
   }
@@ -96,7 +82,7 @@ export class FaultInjector {
     const { downNode } = this;
     if (downNode === null) return;
     clearTimeout(this.restartTimer);
-    await this.target.node(downNode).restart();
+    await applyFault({ type: 'restart', names: [downNode] }, this.target);
     this.downNode = null;
     this.onEvent(`node ${downNode} restarted`);
   }
