@@ -1,31 +1,21 @@
 /**
- * The actions that the web UI can apply to a cluster, such as killing a node or partitioning the
- * network, and the equivalent application code for each.
+ * The actions of the web UI's buttons, and the equivalent application code for each. An action stands for
+ * faults, which are applied like those of the REPL and of timelines, or for a change of the ring.
  *
- * Invariant: for each action, `code` shows the same calls that `run` makes.
+ * Invariant: for each action, `code` makes the same calls as `runAction`.
  */
 
+import { InputError } from '../../core/base/input-error.ts';
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
+import { applyFault, type FaultTarget, groupsThatIsolate } from '../../scenarios/apply-fault.ts';
+import type { Fault } from '../../scenarios/fault.ts';
+import type { Names } from '../../scenarios/topology.ts';
 import type { LoggedEvent } from '../../sim/internal.ts';
 import type { LinkSettings } from '../../simulator.ts';
 import { quoted } from './code-text.ts';
 
-/**
- * The subset of a cluster that actions use. A simulated cluster implements it too, and its node
- * methods are synchronous.
- */
-export interface ActionTarget {
-  readonly nodeIds: readonly string[];
-  node(
-    id: string,
-  ): Readonly<Record<NodeMethod, () => unknown>> & { slowDisk(delayMs: number): unknown };
-  readonly network: {
-    partition(groups: readonly (readonly string[])[]): Promise<void>;
-    block(from: readonly string[], to: readonly string[]): Promise<void>;
-    unblock(from: readonly string[], to: readonly string[]): Promise<void>;
-    heal(): Promise<void>;
-    link(from: string, to: string): { set(settings: Partial<LinkSettings>): Promise<void> };
-  };
+/** The subset of a real or simulated cluster that actions use. */
+export interface ActionTarget extends FaultTarget {
   /** Starts a membership change. Missing in a simulated cluster, whose ring is fixed. */
   plan?(): Plan;
 }
@@ -41,8 +31,9 @@ type NodeMethod = 'kill' | 'restart' | 'wipe' | 'pause' | 'resume';
 interface ActionKind {
   /** The types of the events that the action causes. */
   readonly effects: readonly LoggedEvent['type'][];
-  code(action: Action): string;
-  run(target: ActionTarget, action: Action): Promise<unknown>;
+  /** @param partition The groups of the current network partition, or one group of all nodes. */
+  code(action: Action, partition: readonly Names[]): string;
+  faults(action: Action, nodeIds: Names): readonly Fault[];
 }
 
 export type ActionType =
@@ -58,18 +49,18 @@ export type ActionType =
   | 'leave';
 
 const kinds: Readonly<Record<ActionType, ActionKind>> = {
-  kill: onEachNode('kill', ['down']),
-  restart: onEachNode('restart', ['down', 'up']),
-  wipe: onEachNode('wipe', ['down', 'wipe']),
-  pause: onEachNode('pause', ['pause']),
-  resume: onEachNode('resume', ['resume']),
+  kill: onEachNode('kill', 'kill', ['down']),
+  restart: onEachNode('restart', 'restart', ['down', 'up']),
+  wipe: onEachNode('wipe', 'wipe', ['down', 'wipe']),
+  pause: onEachNode('freeze', 'pause', ['pause']),
+  resume: onEachNode('thaw', 'resume', ['resume']),
   slowDisk: diskDelay(),
   resetDisk: diskDelay(0),
-  /** Partitions the given nodes from all other nodes. */
   isolate: {
     effects: ['partition'],
-    code: ({ nodes }) => `await cluster.network.partition([${listOf(nodes)}]);`,
-    run: ({ network }, { nodes }) => network.partition([nodes]),
+    code: ({ nodes }, partition) =>
+      `await cluster.network.partition([${groupsThatIsolate(nodes, partition).map(listOf).join(', ')}]);`,
+    faults: ({ nodes }) => [{ type: 'isolate', names: nodes }],
   },
   /** Blocks the links among the given nodes, or only those between the given groups. */
   block: onLinksAmong('block'),
@@ -81,20 +72,16 @@ const kinds: Readonly<Record<ActionType, ActionKind>> = {
   for (const to of cluster.nodeIds)
     if (from !== to && [from, to].some((id) => ${listOf(ids)}.includes(id)))
       await cluster.network.link(from, to).set(${objectOf(settings)});`,
-    async run({ network, nodeIds }, { nodes: ids, settings = {} }) {
-      for (const from of nodeIds) {
-        for (const to of nodeIds) {
-          if (from === to || ![from, to].some((id) => ids.includes(id))) continue;
-          await network.link(from, to).set(settings);
-        }
-      }
-    },
+    faults: ({ nodes, settings = {} }, nodeIds) => [
+      { type: 'link', from: nodes, to: nodeIds, settings },
+      { type: 'link', from: nodeIds.filter((id) => !nodes.includes(id)), to: nodes, settings },
+    ],
   },
   /** Removes all network faults, including those that the application injected. */
   heal: {
     effects: ['heal'],
     code: () => 'await cluster.network.heal();',
-    run: ({ network }) => network.heal(),
+    faults: () => [{ type: 'heal' }],
   },
   /** Starts new nodes and rebalances partitions onto them. */
   join: changeOfRing('join'),
@@ -116,9 +103,13 @@ export interface Action {
   readonly groups?: readonly (readonly string[])[];
 }
 
-/** Returns the application code that is equivalent to an action. */
-export function codeOf(action: Action): string {
-  return kinds[action.type].code(action);
+/**
+ * Returns the application code that is equivalent to an action.
+ *
+ * @param partition The groups of the current network partition, or one group of all nodes.
+ */
+export function codeOf(action: Action, partition: readonly Names[]): string {
+  return kinds[action.type].code(action, partition);
 }
 
 /** True if an event is one that the action causes. */
@@ -131,11 +122,30 @@ export function isEffectOf({ type, nodes }: Action, event: LoggedEvent): boolean
 /**
  * Applies an action to the cluster.
  *
- * @throws {RingletError} RINGLET_NODE_UNKNOWN, RINGLET_NODE_ID, RINGLET_FAULT_SPEC,
- * RINGLET_RING_CHANGE, or any other error from the cluster.
+ * @throws {InputError} if the action does not apply to its nodes
+ * @throws {RingletError} RINGLET_NODE_ID, RINGLET_FAULT_SPEC, RINGLET_RING_CHANGE, or any other
+ * error from the cluster.
  */
 export async function runAction(target: ActionTarget, action: Action): Promise<void> {
-  await kinds[action.type].run(target, action);
+  const { type, nodes, zone } = action;
+  if (type === 'unblock') await checkBlocked(target, nodes);
+  for (const fault of kinds[type].faults(action, target.nodeIds)) await applyFault(fault, target);
+  if (type !== 'join' && type !== 'leave') return;
+  if (target.plan === undefined) {
+    throw new InputError('A simulated cluster does not support adding or removing nodes.');
+  }
+  const options = zone === undefined ? undefined : { rack: zone };
+  await nodes.reduce((plan, id) => plan[type](id, options), target.plan()).commit();
+}
+
+/** Rejects an `unblock` without an effect, which the event log would report as if it had reconnected the nodes. */
+async function checkBlocked({ network }: ActionTarget, nodes: Names): Promise<void> {
+  const ids = new Set(nodes);
+  const faults = await network.faults();
+  if (faults.some((one) => one.type === 'block' && ids.has(one.from) && ids.has(one.to))) return;
+  throw new InputError(
+    'No link between these nodes is blocked. To end a network partition or other link faults, click “Heal all”.',
+  );
 }
 
 export function isAction(value: unknown): value is Action {
@@ -154,13 +164,15 @@ export function isAction(value: unknown): value is Action {
   return isList(nodes) && isKnown && typeof settings === 'object' && settings !== null;
 }
 
-function onEachNode(method: NodeMethod, effects: ActionKind['effects']): ActionKind {
+function onEachNode(
+  type: 'kill' | 'restart' | 'wipe' | 'freeze' | 'thaw',
+  method: NodeMethod,
+  effects: ActionKind['effects'],
+): ActionKind {
   return {
     effects,
     code: ({ nodes: ids }) => callOnEach(ids, `${method}()`),
-    async run(target, { nodes: ids }) {
-      for (const id of ids) await target.node(id)[method]();
-    },
+    faults: ({ nodes }) => [{ type, names: nodes }],
   };
 }
 
@@ -169,9 +181,9 @@ function diskDelay(fixedMs?: number): ActionKind {
   return {
     effects: ['slow-disk'],
     code: ({ nodes: ids, delayMs = 0 }) => callOnEach(ids, `slowDisk(${fixedMs ?? delayMs})`),
-    async run(target, { nodes: ids, delayMs = 0 }) {
-      for (const id of ids) await target.node(id).slowDisk(fixedMs ?? delayMs);
-    },
+    faults: ({ nodes, delayMs = 0 }) => [
+      { type: 'slow-disk', names: nodes, ms: fixedMs ?? delayMs },
+    ],
   };
 }
 
@@ -184,9 +196,7 @@ function onLinksAmong(method: 'block' | 'unblock'): ActionKind {
       endsOf(action)
         .map((ends) => `await cluster.network.${method}(${ends.map(listOf).join(', ')});`)
         .join('\n'),
-    async run({ network }, action) {
-      for (const ends of endsOf(action)) await network[method](...ends);
-    },
+    faults: (action) => endsOf(action).map(([from, to]) => ({ type: method, from, to })),
   };
 }
 
@@ -198,13 +208,7 @@ function changeOfRing(method: 'join' | 'leave'): ActionKind {
       const options = method === 'join' && zone !== undefined ? `, { rack: ${quoted(zone)} }` : '';
       return `await cluster.plan()${nodes.map((id) => `.${method}('${id}'${options})`).join('')}.commit();`;
     },
-    async run(target, { nodes, zone }) {
-      if (target.plan === undefined) {
-        throw new Error('A simulated cluster does not support adding or removing nodes.');
-      }
-      const options = zone === undefined ? undefined : { rack: zone };
-      await nodes.reduce((plan, id) => plan[method](id, options), target.plan()).commit();
-    },
+    faults: () => [],
   };
 }
 

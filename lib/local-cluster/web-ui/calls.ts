@@ -72,6 +72,7 @@ export function createCalls(
   time: Clocks,
   { served, load, jobs = noJobs, server = null, history }: CallOptions = {},
 ): Calls {
+  let isolating: Promise<unknown> = Promise.resolve();
   return {
     ...createItemCalls(cluster, time, served),
     ...createRequestCalls(cluster, history?.nameOf),
@@ -83,7 +84,11 @@ export function createCalls(
           'Invalid action: expected an object such as {"type":"kill","nodes":["a"]}',
         );
       }
-      await runAction(cluster, action);
+      if (action.type !== 'isolate') return runAction(cluster, action);
+      // An isolation reads the network partition and then replaces it, so two must not overlap.
+      const isolated = isolating.then(() => runAction(cluster, action));
+      isolating = isolated.catch(() => {});
+      return isolated;
     },
     async explain(request) {
       if (history === undefined)

@@ -7,6 +7,7 @@ import { describeMemoryUse, type MemoryUse } from '../../core/base/memory-use.ts
 import type { Clocks } from '../../core/base/time.ts';
 import { clusterQuorums, currentQuorums } from '../../core/config/replication.ts';
 import { latencyBetween } from '../../core/config/zone-latency.ts';
+import { groupsOf } from '../../scenarios/apply-fault.ts';
 import type {
   ClusterConfig,
   ClusterEvents,
@@ -165,6 +166,7 @@ export class ClusterWatch<Thread extends WatchedThread> {
       zoneLatencyMs,
       ...(zoneLatencies !== undefined && { zoneLatencies }),
       sides,
+      partitionGroups: groupsOf(faults, nodeIds),
       owners,
       awaited: isChanging ? awaited.map(({ id }) => id) : [],
       ...(disks !== undefined && disks.folders.length > 1 && { disks }),

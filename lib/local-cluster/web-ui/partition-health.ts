@@ -19,29 +19,30 @@ interface Placement {
   readonly sides: Sides;
 }
 
-/**
- * Returns the partitions at each level, in ascending order. The level depends on the largest group of
- * a partition's replica nodes that are running and on the same side of any network partition.
- */
-export function partitionsByHealth({
-  owners,
-  nodes,
-  sides,
-}: Placement): Record<PartitionHealth, number[]> {
-  const running = new Set(nodes.filter(({ state }) => state === 'running').map(({ id }) => id));
-  const sideOf = indexSides(sides);
+/** Returns the partitions at each level, in ascending order. */
+export function partitionsByHealth(placement: Placement): Record<PartitionHealth, number[]> {
   const partitions: Record<PartitionHealth, number[]> = {
     healthy: [],
     degraded: [],
     'no-majority': [],
     offline: [],
   };
-  for (const [partition, ids] of owners.entries()) {
-    const found = ids.filter((id) => running.has(id)).map((id) => sideOf.get(id));
-    const counts = found.map((side) => found.filter((other) => other === side).length);
-    partitions[healthOf(Math.max(0, ...counts), ids.length)].push(partition);
-  }
+  for (const [partition, count] of availableCountsOf(placement).entries())
+    partitions[healthOf(count, placement.owners[partition]!.length)].push(partition);
   return partitions;
+}
+
+/**
+ * Returns, for each partition, the size of the largest group of its replica nodes that are running and on the
+ * same side of any network partition.
+ */
+export function availableCountsOf({ owners, nodes, sides }: Placement): number[] {
+  const running = new Set(nodes.filter(({ state }) => state === 'running').map(({ id }) => id));
+  const sideOf = indexSides(sides);
+  return owners.map((ids) => {
+    const found = ids.filter((id) => running.has(id)).map((id) => sideOf.get(id));
+    return Math.max(0, ...found.map((side) => found.filter((other) => other === side).length));
+  });
 }
 
 function healthOf(availableCount: number, replicaCount: number): PartitionHealth {

@@ -3,6 +3,7 @@
 import { shortList } from '../../core/base/short-list.ts';
 import { nodesAt } from '../../core/config/location.ts';
 import { zonesOf } from '../../core/config/zones.ts';
+import { groupsOf } from '../../scenarios/apply-fault.ts';
 import type { ClusterRingMember, NetworkFault } from '../../simulator.ts';
 
 export interface Zone {
@@ -89,9 +90,8 @@ export function findSides<Id>(ids: readonly Id[], isCut: (from: Id, to: Id) => b
 /** Returns the sides that result from a partition, blocked links and links that lose everything. */
 export function sidesOf(ids: readonly string[], faults: readonly NetworkFault[]): Sides {
   if (faults.length === 0) return [];
-  const groups = faults.find((fault) => fault.type === 'partition')?.groups ?? [];
   const blocked = blockedLinks(faults);
-  const groupOf = indexSides(groups);
+  const groupOf = indexSides(groupsOf(faults, ids));
   const sides = [...Map.groupBy(ids, (id) => groupOf.get(id)).values()].flatMap((group) => {
     const parts = findSides(group, (from, to) => blocked.has(`${from} ${to}`));
     return parts.length > 0 ? parts : [group];

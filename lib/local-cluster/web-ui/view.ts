@@ -45,6 +45,8 @@ export interface ClusterView extends ZoneLatency {
   /** The location of the web UI's client. Missing if it has none. */
   readonly client?: ClientLocation | undefined;
   readonly sides: Sides;
+  /** The groups of the network partition, or one group of all nodes. They ignore blocked links. Missing in a story. */
+  readonly partitionGroups?: Sides;
   /** The replica nodes of each partition, in preference list order. */
   readonly owners: readonly (readonly string[])[];
   /** The nodes that block a membership change because they are not running. */

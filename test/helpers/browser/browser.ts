@@ -34,6 +34,7 @@ export const browserOptions: readonly string[] = [
 /** The fields that a key event needs in addition to the key's name. */
 const keys = {
   Tab: { windowsVirtualKeyCode: 9 },
+  Escape: { windowsVirtualKeyCode: 27 },
   Enter: { windowsVirtualKeyCode: 13, text: '\r' },
   ArrowRight: { windowsVirtualKeyCode: 39 },
   ArrowDown: { windowsVirtualKeyCode: 40 },
@@ -145,6 +146,23 @@ export class TestBrowser {
     const event = { key, code: key, ...keys[key] };
     await this.send('Input.dispatchKeyEvent', { type: 'keyDown', ...event });
     await this.send('Input.dispatchKeyEvent', { type: 'keyUp', ...event });
+  }
+
+  /** Clicks the middle of the element that an expression returns, with the mouse. `number` is 2 for the second click of a double click. */
+  async click(element: string, number = 1): Promise<void> {
+    const point = await this.evaluate<object>(`{
+      const element = ${element};
+      element.scrollIntoView({ block: 'nearest' });
+      const { x, y, width, height } = element.getBoundingClientRect();
+      ({ x: x + width / 2, y: y + height / 2 });
+    }`);
+    for (const type of ['mousePressed', 'mouseReleased'])
+      await this.send('Input.dispatchMouseEvent', {
+        type,
+        ...point,
+        button: 'left',
+        clickCount: number,
+      });
   }
 
   /** Enters text in the focused field, in place of its selection. */

@@ -2,6 +2,8 @@
 import type { Mutant } from '../mutant.ts';
 import { tested } from './explanations.ts';
 
+const actions = 'test/unit/page/actions.test.ts';
+const webUi = 'lib/local-cluster/web-ui';
 const durability = 'test/threads/shared/durability.test.ts';
 
 export const toolMutants: readonly Mutant[] = [
@@ -52,6 +54,36 @@ export const toolMutants: readonly Mutant[] = [
     'a script continues on the previous map after a failed `use`',
     ['lib/local-cluster/repl/repl.ts', 'SESSION_COMMANDS.includes(name) ||', ''],
     { file: 'test/cli/repl-scripts.test.ts', title: 'a script depends' },
+  ),
+  tested(
+    'isolate-replaces-partition',
+    'isolating a node reconnects the nodes that were isolated before',
+    ['lib/scenarios/apply-fault.ts', 'groupsThatIsolate(ids, groups))', '[ids])'],
+    { file: actions, title: 'concurrent isolations' },
+  ),
+  tested(
+    'page-isolations-overlap',
+    'of two concurrent isolations in the web UI, one is lost',
+    [`${webUi}/calls.ts`, 'isolating = isolated.catch(() => {});', ''],
+    { file: actions, title: 'concurrent isolations' },
+  ),
+  tested(
+    'page-unblocks-nothing',
+    'the web UI reports isolated nodes as unblocked',
+    [`${webUi}/actions.ts`, "if (type === 'unblock') await checkBlocked(target, nodes);", ''],
+    { file: actions, title: 'Unblock needs' },
+  ),
+  tested(
+    'page-shows-late-response',
+    'a panel shows the response to an earlier selection',
+    [`${webUi}/browser/latest-request.ts`, 'if (this.pending !== own) return false;', ''],
+    { file: 'test/unit/page/latest-request.test.ts', title: 'a replaced or canceled' },
+  ),
+  tested(
+    'page-denies-quorum',
+    'the web UI reports a lost quorum, although a client without a location reaches every side',
+    [`${webUi}/read-quorum.ts`, 'client === undefined ||', 'client !== undefined &&'],
+    { file: 'test/unit/page/topology.test.ts', title: 'a read quorum needs' },
   ),
   tested(
     'editor-serializes-json',

@@ -205,12 +205,13 @@ testWithBrowser(
     await codes.set(1, 'secret', { ttlMs: 3_600_499 });
     const expiryNow = async () => (await codes.entry(1)).expiresMs;
     const before = await expiryNow();
-    const { browser, open, replace, save } = await openKeys(t, cluster);
+    const { browser, click, open, replace, save } = await openKeys(t, cluster);
     await open('map codes', '1');
     for (const text of ['1e', '-', '0', '-5', '0.0001', '1e99']) {
       await replace(TTL, text);
       t.regex(await save(), /number of seconds/, text);
     }
+    await click('Discard');
     await open('map codes', '1');
     await replace('textarea', 'other');
     t.is(await save(), '');

@@ -3,6 +3,7 @@ import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { PageServer } from '../../../lib/local-cluster/web-ui/server.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
+import { PageUser } from '../../helpers/browser/page-user.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const command = findBrowser();
@@ -63,5 +64,42 @@ testWithBrowser(
     await browser.until(`${textOf('.editor button')}.includes('Explain')`);
     await press('.editor', 'Explain');
     await browser.until(`${textOf('.editor .explanation')}.includes('missed write 2')`);
+  },
+);
+
+testWithBrowser(
+  'web UI: Explain names the concurrent writes of siblings that no read has returned',
+  async (t) => {
+    const user = await PageUser.open(t, { nodes: 5 });
+    const { cluster } = user;
+    await user.click('#several');
+    for (const id of ['a', 'b']) await user.click(`.tile[data-node=${id}]`);
+    await user.click('[data-action=isolate]');
+    await user.sees('#summary', /isolated: a, b/);
+    await user.click('[href="#requests"]');
+    for (const [client, node] of [
+      ['Client 1', 'a'],
+      ['Client 2', 'e'],
+    ] as const) {
+      await user.choose(`[aria-label="Coordinator node for ${client}"]`, node);
+      await user.click(`[aria-label="${client}"] button`, 'Write');
+      await user.sees('.history', new RegExp(`^${client}: write cart: (tea|milk)`));
+    }
+    await cluster.network.heal();
+    await cluster.repair();
+    await user.click('[href="#keys"]');
+    await user.sees('.item-notes', /2 siblings/);
+    await user.click('.item');
+    await user.click('.editor button', 'Explain');
+    await user.sees(
+      '.conclusion',
+      /^The key has 2 siblings, .*: write 1 and write 2 were concurrent/,
+    );
+    t.notRegex(await user.text('.explanation p'), /no stale read, sibling/);
+
+    // An edit of one sibling survives a look at the other.
+    await user.type('textarea', 'both');
+    for (const label of ['Sibling 2', 'Sibling 1']) await user.click('.editor button', label);
+    t.deepEqual(await user.read('textarea', 'value'), ['both']);
   },
 );

@@ -1,5 +1,6 @@
 /** The code snippets that the web UI shows have the same effect as its buttons. */
 import test from 'ava';
+import { Cluster } from '../../../lib/index.ts';
 import {
   type ActionTarget,
   type ActionType,
@@ -7,6 +8,14 @@ import {
   isAction,
   runAction,
 } from '../../../lib/local-cluster/web-ui/actions.ts';
+import { createCalls } from '../../../lib/local-cluster/web-ui/calls.ts';
+
+const MANY = Array.from({ length: 100 }, (_, index) => `n${index}`);
+/** The groups of the mock cluster's network partition. */
+const GROUPS = [
+  ['a', 'b'],
+  ['n-27', ...MANY],
+];
 
 /** Records each call with its arguments. */
 function recordCalls(log: string[]): ActionTarget {
@@ -26,11 +35,20 @@ function recordCalls(log: string[]): ActionTarget {
     commit: note(`commit${steps}`),
   });
   return {
-    nodeIds: ['a', 'b', 'n-27'],
-    node: (id) => notes(`${id} `, 'kill', 'restart', 'wipe', 'pause', 'resume', 'slowDisk'),
+    nodeIds: GROUPS.flat(),
+    ring: () => ({ members: [] }),
+    node: (id) => ({
+      ...notes(`${id} `, 'kill', 'restart', 'wipe', 'corrupt', 'pause', 'resume'),
+      ...notes(`${id} `, 'slowDisk', 'skewClock'),
+      isUp: true,
+    }),
     network: {
       ...notes('', 'partition', 'block', 'unblock', 'heal'),
       link: (from, to) => notes(`${from} ${to} `, 'set'),
+      faults: async () => [
+        { type: 'partition', groups: GROUPS },
+        { type: 'block', from: 'a', to: 'n-27' },
+      ],
     },
     plan: () => planOf(''),
   };
@@ -63,7 +81,7 @@ test('web UI: the code snippet for an action makes the same calls as the action'
   const ofZones = [
     { type: 'join', zone: 'zone-2' },
     { type: 'block', groups: [['a'], ['n-27']] },
-    { type: 'slowDisk', nodes: Array.from({ length: 100 }, (_, index) => `n${index}`) },
+    { type: 'slowDisk', nodes: MANY },
   ] as const;
   for (const { type, ...rest } of [...types.map((type) => ({ type })), ...ofZones]) {
     const action = {
@@ -75,9 +93,9 @@ test('web UI: the code snippet for an action makes the same calls as the action'
     };
     const [done, copied]: [string[], string[]] = [[], []];
     await runAction(recordCalls(done), action);
-    await new AsyncFunction('cluster', codeOf(action))(recordCalls(copied));
+    await new AsyncFunction('cluster', codeOf(action, GROUPS))(recordCalls(copied));
     t.true(done.length > 0, type);
-    t.deepEqual(copied, done);
+    t.deepEqual(copied.sort(), done.sort(), type);
   }
 });
 
@@ -98,4 +116,16 @@ test('web UI: malformed actions are rejected', (t) => {
   ]) {
     t.false(isAction(value), JSON.stringify(value));
   }
+});
+
+test('web UI: concurrent isolations add up, and Unblock needs a blocked link', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 4, threads: 0, durability: 'memory' });
+  const { act } = createCalls(cluster, { nowMs: 0, wallMs: 0 });
+  await Promise.all(['a', 'b'].map((id) => act({ type: 'isolate', nodes: [id] })));
+  await act({ type: 'block', nodes: ['c', 'd'] });
+  await t.throwsAsync(act({ type: 'unblock', nodes: ['a', 'c'] }), { message: /^No link/ });
+  await act({ type: 'unblock', nodes: ['c', 'd'] });
+  t.deepEqual(await cluster.network.faults(), [
+    { type: 'partition', groups: [['b'], ['a'], ['c', 'd']] },
+  ]);
 });

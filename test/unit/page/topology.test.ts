@@ -2,6 +2,7 @@
 import test from 'ava';
 import { layOutNodes } from '../../../lib/local-cluster/web-ui/browser/ring/node-layout.ts';
 import { describeEvent } from '../../../lib/local-cluster/web-ui/event-text.ts';
+import { lacksReadQuorum } from '../../../lib/local-cluster/web-ui/read-quorum.ts';
 import { listZones, sidesOf } from '../../../lib/local-cluster/web-ui/topology.ts';
 
 const ids = [...'abcdef'];
@@ -55,4 +56,22 @@ test('web UI: blocked links are described by zone and direction', (t) => {
   ]) {
     t.is(describeEvent({ type: 'block', links: linksOf(links!) }, zones), `Links blocked: ${text}`);
   }
+});
+
+test('web UI: a read quorum needs enough running replicas on one side that the client reaches', (t) => {
+  const lacks = (sides: string[], { down = '', location = '', r = 2 } = {}): boolean =>
+    lacksReadQuorum({
+      nodes: [...'abcd'].map((id) => ({ id, state: down.includes(id) ? 'down' : 'running' })),
+      owners: [[...'abc'], [...'bcd']],
+      replication: { n: 3, r, w: 2 },
+      sides: sides.map((ids) => [...ids]),
+      client: location === '' ? undefined : { name: location, isNode: true, nodes: [location] },
+    });
+  t.false(lacks(['ab', 'cd']));
+  t.false(lacks([], { down: 'ad' }));
+  t.false(lacks(['a', 'bcd'], { location: 'b' }));
+  t.true(lacks(['a', 'bcd'], { location: 'a' }));
+  t.true(lacks(['a', 'bcd'], { down: 'b' }));
+  t.true(lacks(['a', 'b', 'cd']));
+  t.true(lacks([], { down: 'a', r: 3 }));
 });

@@ -5,9 +5,10 @@
 
 import { LIST_LENGTH_MAX, shortList } from '../../../core/base/short-list.ts';
 import { DISK_DELAY_MS_MAX } from '../../../core/config/disk-delay.ts';
+import { messageOf } from '../../../core/errors.ts';
 import { type Action, type ActionType, codeOf } from '../actions.ts';
-import { nameNodes, splitByZone, type Zone } from '../topology.ts';
-import type { ClusterView, NodeView } from '../view.ts';
+import { nameNodes, type Sides, splitByZone, type Zone } from '../topology.ts';
+import type { ClusterView, NodeView, ViewSource } from '../view.ts';
 import { html, setAttribute, setText } from './dom.ts';
 import { plural } from './format.ts';
 
@@ -123,7 +124,7 @@ const groups: readonly { readonly name: string; readonly buttons: readonly Butto
       {
         type: 'isolate',
         label: 'Isolate',
-        title: 'Create a network partition between the selected nodes and all other nodes',
+        title: 'Cut the selected nodes off from all others, in addition to any existing partition',
         of: idsOf,
         countMin: 1,
       },
@@ -137,7 +138,7 @@ const groups: readonly { readonly name: string; readonly buttons: readonly Butto
       {
         type: 'unblock',
         label: 'Unblock',
-        title: 'Restore the blocked links between the selected nodes (select at least two)',
+        title: 'Undo Block between the selected nodes (select at least two). A partition remains.',
         of: idsOf,
         countMin: 2,
       },
@@ -159,22 +160,15 @@ const groups: readonly { readonly name: string; readonly buttons: readonly Butto
   },
 ];
 
-/**
- * Creates the action bar.
- *
- * @param act Runs an action. Resolves to an error message, or to `null` on success.
- * @param impossible The actions that get no button.
- */
-export function createActionBar(
-  container: HTMLElement,
-  act: (action: Action) => Promise<string | null>,
-  impossible: readonly ActionType[] = [],
-) {
+export function createActionBar(container: HTMLElement, { call, impossible = [] }: ViewSource) {
   let chosen: readonly NodeView[] = [];
   /** The selected zones. It is empty unless the selection consists of complete zones. */
   let chosenZones: readonly Zone[] = [];
   let all: readonly NodeView[] = [];
   let coming: readonly string[] = [];
+  let partitionGroups: Sides = [];
+  /** The actions in flight, as JSON. Repeating one could only fail. */
+  const inFlight = new Set<string>();
   const heading = html('h2');
   const several = html('input', { type: 'checkbox', id: 'several' });
   const code = html('code', { id: 'code' });
@@ -184,16 +178,26 @@ export function createActionBar(
   const latency = numberField('ms', 'Latency per message', { value: 100, max: 60_000 });
   const loss = numberField('% loss', 'Percentage of messages to drop', { value: 0, max: 100 });
 
-  const run = async (action: Action): Promise<void> => {
+  const run = async (action: Action, label: string): Promise<void> => {
+    const id = JSON.stringify(action);
+    if (inFlight.has(id)) return;
+    inFlight.add(id);
     problem.replaceChildren();
     if (action.type === 'join') coming = [...coming, ...action.nodes];
-    const wrong = await act(action);
-    if (wrong === null) return;
-    problem.replaceChildren(wrong);
-    coming = coming.filter((id) => !action.nodes.includes(id));
+    try {
+      await call('act', action, codeOf(action, partitionGroups));
+    } catch (error) {
+      // The error names its action, because the selection may have changed by now.
+      const nodes = action.nodes.length === 0 ? '' : ` for ${shortList(action.nodes)}`;
+      problem.replaceChildren(`“${label}” failed${nodes}. ${messageOf(error)}`);
+      coming = coming.filter((id) => !action.nodes.includes(id));
+    }
+    inFlight.delete(id);
   };
   const createButton = ({ type, label, title, of, countMin }: ButtonKind) => {
     const button = html('button', { type: 'button', 'data-action': type, title }, label);
+    button.toggleAttribute('data-repeatable', type === 'join');
+    const fields = type === 'slowDisk' ? [diskDelay] : type === 'slow' ? [latency, loss] : [];
     const nodesNow = () => of(chosen, all, coming);
     const actionNow = (): Action => {
       const nodes = nodesNow();
@@ -207,10 +211,15 @@ export function createActionBar(
       return { type, nodes, settings: { latencyMs: latency.read(), loss: loss.read() / 100 } };
     };
     const isPossible = () => nodesNow().length >= countMin;
-    const preview = () => isPossible() && setText(code, codeOf(actionNow()));
+    const findProblem = () => fields.map((field) => field.problem()).find(Boolean);
+    const preview = () =>
+      isPossible() && setText(code, findProblem() ? '' : codeOf(actionNow(), partitionGroups));
     button.addEventListener('click', () => {
+      if (!isPossible()) return;
       preview();
-      if (isPossible()) run(actionNow());
+      const invalid = findProblem();
+      if (invalid) problem.replaceChildren(invalid);
+      else void run(actionNow(), label);
     });
     button.addEventListener('pointerenter', preview);
     button.addEventListener('focus', preview);
@@ -251,10 +260,13 @@ export function createActionBar(
     get isChoosingSeveral() {
       return several.checked;
     },
-    update({ nodes, zones, awaited }: ClusterView, ids: ReadonlySet<string>): void {
-      all = nodes;
+    update(view: ClusterView, ids: ReadonlySet<string>): void {
+      const { nodes, zones, awaited } = view;
+      const before = String(idsOf(chosen));
+      ({ nodes: all, partitionGroups = [] } = view);
       coming = coming.filter((id) => !idsOf(nodes).includes(id));
       chosen = nodes.filter(({ id }) => ids.has(id));
+      if (before !== String(idsOf(chosen))) for (const part of [code, problem]) setText(part, '');
       setText(waiting, awaited.length === 0 ? '' : describeWaiting(nodes, awaited));
       const { complete, others } = splitByZone(idsOf(chosen), zones);
       chosenZones = others.length === 0 ? complete : [];
@@ -291,10 +303,19 @@ function numberField(
   title: string,
   { value, max }: { readonly value: number; readonly max: number },
 ) {
-  const input = html('input', { type: 'number', min: 0, max, value, title });
+  const input = html('input', {
+    type: 'number',
+    min: 0,
+    max,
+    step: 'any',
+    required: '',
+    value,
+    title,
+  });
   return {
     label: html('label', { class: 'number' }, input, unit),
-    read: () => Math.min(max, Math.max(0, input.valueAsNumber || 0)),
+    read: () => input.valueAsNumber,
+    problem: () => (input.validity.valid ? null : `${title} must be a number from 0 to ${max}.`),
   };
 }
 

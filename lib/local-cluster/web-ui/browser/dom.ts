@@ -60,3 +60,27 @@ export function setAttribute(element: Element, name: string, value: string | num
 export function setText(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }
+
+/** Sets an element's children without moving those that are in order, which would lose their focus and text selection. */
+export function setChildren(parent: Element, children: readonly Element[]): void {
+  const kept = new Set(children);
+  for (const child of [...parent.children]) if (!kept.has(child)) child.remove();
+  for (const [index, child] of children.entries()) {
+    const present = parent.children[index] ?? null;
+    if (present !== child) parent.insertBefore(child, present);
+  }
+}
+
+/**
+ * Makes a double click on a button count as one click, unless the button has the attribute `data-repeatable`. The
+ * second click would repeat a change, or hit the button that has replaced the first one.
+ */
+export function ignoreRepeatedClicks(): void {
+  const ignore = (event: MouseEvent): void => {
+    const button = (event.target as Element).closest('button:not([data-repeatable])');
+    if (event.detail < 2 || button === null) return;
+    event.preventDefault();
+    event.stopPropagation();
+  };
+  addEventListener('click', ignore, { capture: true });
+}

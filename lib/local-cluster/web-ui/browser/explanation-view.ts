@@ -4,19 +4,40 @@ import { clockTimeOf, type Explanation } from '../../history/explanation.ts';
 import type { ItemRequest } from '../items/item-view.ts';
 import type { ViewSource } from '../view.ts';
 import { createButton, html } from './dom.ts';
+import { LatestRequest } from './latest-request.ts';
+
+export interface ExplanationView {
+  readonly button: HTMLButtonElement;
+  readonly view: HTMLElement;
+  /** Removes the explanation, because another key was selected. */
+  clear(): void;
+  /** Repeats the explanation, if there is one, because the key has had another request. */
+  refresh(): void;
+}
 
 export function createExplanationView(
   source: ViewSource,
   requestOf: () => ItemRequest,
-): { button: HTMLButtonElement; view: HTMLElement } {
+): ExplanationView {
   const view = html('div', { class: 'explanation', 'aria-live': 'polite' });
-  const button = createButton('Explain', async () => {
-    const parts = await source
-      .call('explain', requestOf())
-      .then(partsOf, (error) => [html('p', { role: 'alert' }, messageOf(error))]);
-    view.replaceChildren(...parts);
-  });
-  return { button, view };
+  const request = new LatestRequest();
+  const explain = (): void =>
+    void request.run(
+      source.call('explain', requestOf()),
+      (explanation) => view.replaceChildren(...partsOf(explanation)),
+      (error) => view.replaceChildren(html('p', { role: 'alert' }, messageOf(error))),
+    );
+  return {
+    button: createButton('Explain', explain),
+    view,
+    clear() {
+      request.cancel();
+      view.replaceChildren();
+    },
+    refresh() {
+      if (request.isPending || view.hasChildNodes()) explain();
+    },
+  };
 }
 
 function partsOf({ requests, conclusions, notes }: Explanation): HTMLElement[] {

@@ -1,11 +1,8 @@
 /**
- * Assembles the web UI. It passes each cluster view to the components, tracks the selected nodes,
- * and sends actions to the cluster.
+ * Assembles the web UI. It passes each cluster view to the components, and tracks the selected nodes.
  */
 
 import { LIST_LENGTH_MAX } from '../../../core/base/short-list.ts';
-import { messageOf } from '../../../core/errors.ts';
-import { type Action, codeOf } from '../actions.ts';
 import type { ActivityEntry } from '../activity-log.ts';
 import { describeClient, describeLocation } from '../client-text.ts';
 import { partitionLabels, partitionsByHealth } from '../partition-health.ts';
@@ -13,7 +10,7 @@ import { nameNodes, splitByZone } from '../topology.ts';
 import { type ClusterView, DIAGRAM_NODE_COUNT_MAX, type ViewSource } from '../view.ts';
 import { createActionBar } from './action-bar.ts';
 import { createCharts } from './charts.ts';
-import { byId, html, setAttribute, setText } from './dom.ts';
+import { byId, html, ignoreRepeatedClicks, setAttribute, setText } from './dom.ts';
 import { createFaultsPanel } from './faults/faults-panel.ts';
 import { formatCount, plural } from './format.ts';
 import { createJobsPanel } from './jobs/jobs-panel.ts';
@@ -39,11 +36,10 @@ export function showCluster(source: ViewSource): void {
     chosen = new Set([...(isMore ? others : []), ...(areChosen && canDeselect ? [] : ids)]);
     render();
   };
-  const act = (action: Action): Promise<string | null> =>
-    source.call('act', action, codeOf(action)).then(() => null, messageOf);
 
+  ignoreRepeatedClicks();
   const ring = createRingPicture(byId('ring'), choose);
-  const actionBar = createActionBar(byId('actions'), act, source.impossible);
+  const actionBar = createActionBar(byId('actions'), source);
   const tiles = createNodeTiles(byId('nodes'), choose);
   const overview = createOverview(choose, () => render());
   const latencyTable = createLatencyTable(byId('zone-latencies'));

@@ -1,6 +1,6 @@
 /** The calls of the Keys panel, which list stores and list, read, save and delete their items. */
 
-import { invalidOption } from '../../../core/base/check.ts';
+import { invalidOption, show } from '../../../core/base/check.ts';
 import { bytes } from '../../../core/base/codecs.ts';
 import type { Clocks } from '../../../core/base/time.ts';
 import { checkTtl } from '../../../core/config/durations.ts';
@@ -36,6 +36,8 @@ export interface ItemCalls {
    * buckets last.
    */
   listStores(request: ReadModeRequest | null): Promise<readonly StoreName[]>;
+  /** Fails unless the user may add items to a map or bucket of this name. Neither has to be created first. */
+  checkStore(store: StoreName): Promise<void>;
   listItems(request: ListRequest): Promise<ItemPage>;
   /** Fails if the type cannot be determined. */
   readKeyTypes(request: Pick<ItemRequest, 'store'>): Promise<KeyTypes>;
@@ -139,6 +141,17 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
         ...maps.map((name): StoreName => ({ kind: 'map', name })),
         ...buckets.filter(isOwnBucket).map(bucketOf),
       ];
+    },
+    async checkStore(store) {
+      const { kind, name } = checked(store);
+      // Opening a map or a bucket checks its name, and sends no request.
+      if (kind === 'bucket') cluster.bucket(name, { codec: bytes });
+      else cluster.map(name, { codec: bytes, keyType: 'any' });
+      if (kind === 'bucket' || (await served.split([name], 'any')).maps.length > 0) return;
+      throw invalidInput(
+        `The map name ${show(name)} is reserved for the DynamoDB and Redis servers`,
+        'Choose another name.',
+      );
     },
     async listItems(request) {
       const { store, filter, after, index } = checked(request);

@@ -36,6 +36,8 @@ export interface ItemPage {
   readonly next: unknown;
   /** The display names of the key's parts. The panel shows a filter for each. */
   readonly keyNames: readonly string[];
+  /** For each part of the key, true if its filter must match the whole part, as for a number. The default is false. */
+  readonly exactParts?: readonly boolean[];
   /** The names of the indexes that can be queried, if there are any. */
   readonly indexes?: readonly string[];
 }
@@ -89,7 +91,7 @@ export interface ReadModeRequest {
 export interface ListRequest extends ReadModeRequest {
   readonly store: StoreName;
   /**
-   * A prefix for each part of the key. If the second part has a prefix, the first part must match
+   * A prefix for each part of the key, or its value for {@link ItemPage.exactParts}. If the second part has a prefix, the first part must match
    * exactly.
    */
   readonly filter: readonly string[];

@@ -15,7 +15,12 @@ import {
 import type { ClusterMap, ListedItem } from '../../../simulator.ts';
 import { indexConditionsOf, TYPE_ADVICE } from '../../index-input.ts';
 import { checkEncoding } from './encoding-check.ts';
-import { type ItemSummary, UNREADABLE_NOTE, type WantedByIndex } from './item-view.ts';
+import {
+  type ItemSummary,
+  type KeyTypes,
+  UNREADABLE_NOTE,
+  type WantedByIndex,
+} from './item-view.ts';
 import {
   invalidInput,
   PAGE_COUNT,
@@ -61,11 +66,14 @@ export function openMapStore(
    * Lists the keys and groups that start with the first filter. If both filters are set, lists the
    * keys in that group that start with the second. A number must match as a whole.
    */
-  async function* list([start = '', second = '']: readonly string[], after: MapKey | null) {
+  async function* list(
+    [start = '', second = '']: readonly string[],
+    types: KeyTypes,
+    after: MapKey | null,
+  ) {
     const options = { gt: after ?? undefined, limit: PAGE_COUNT + 1, copy };
     const isInGroup = start !== '' && second !== '';
-    const types = start === '' ? null : partTypesOf(await findKeys());
-    if (types === null) {
+    if (types === null || start === '') {
       const range = isInGroup ? { group: start, prefix: second } : { prefix: start };
       return yield* map.items({ ...range, ...options });
     }
@@ -104,16 +112,25 @@ export function openMapStore(
 
   return {
     async list(filter, after, index) {
+      // Without a quorum, finding the key type can take a timeout, so only a filter waits for it.
+      const types = copy === undefined || filter[0] ? partTypesOf(await findKeys()) : null;
       const page =
         index === undefined
           ? await takePage(
-              list(filter, after === null ? null : keyOfJson(after)),
+              list(filter, types, after === null ? null : keyOfJson(after)),
               summaryOf,
               KEY_NAMES,
             )
           : await listByIndex(index, after);
       // Index names need a quorum read, so they are omitted when reading from a single replica.
-      return { ...page, indexes: copy === undefined ? await map.indexNames() : [] };
+      const indexes = copy === undefined ? await map.indexNames() : [];
+      const keyNames = types?.length === 1 ? ['Key'] : page.keyNames;
+      return {
+        ...page,
+        keyNames,
+        exactParts: types?.map((type) => type === 'number') ?? [],
+        indexes,
+      };
     },
     keyTypes: async () => partTypesOf(await findKeys()),
     async read(json) {

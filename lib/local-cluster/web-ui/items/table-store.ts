@@ -80,7 +80,7 @@ export function openTableStore(catalog: Catalog, name: string, copy?: ReadMode):
     async list(filter, after) {
       const table = await catalog.table(name);
       const { keys } = table.record;
-      const keyNames = namesOf(keys);
+      const parts = { keyNames: namesOf(keys), exactParts: [false, keys.sort?.type === 'N'] };
       const items: ItemSummary[] = [];
       let scannedCount = 0;
       const found = find(viewOf(table, undefined), filter, after, consistency);
@@ -88,9 +88,9 @@ export function openTableStore(catalog: Catalog, name: string, copy?: ReadMode):
         const summary = summaryOf(table.record, item);
         if (isExact || summary.label[0]!.startsWith(filter[0] ?? '')) items.push(summary);
         if (items.length < PAGE_COUNT && ++scannedCount < SCANNED_COUNT_MAX) continue;
-        return { items, next: { key: keyOf(keys, item), isExact } satisfies ScanCursor, keyNames };
+        return { items, next: { key: keyOf(keys, item), isExact } satisfies ScanCursor, ...parts };
       }
-      return { items, next: null, keyNames };
+      return { items, next: null, ...parts };
     },
     async read(key) {
       const { record, items } = await catalog.table(name);

@@ -12,6 +12,7 @@ import { codeOfFaults, type FaultsUpdate } from '../../faults/fault-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';
 import { formatCount } from '../format.ts';
+import { LatestRequest } from '../latest-request.ts';
 
 const POLL_MS = 400;
 
@@ -87,6 +88,7 @@ export function createFaultsPanel(
   const { list, update: updateList } = createInjectedFaultList('met-title');
   let present: FaultOptions = {};
   let known = 0;
+  const poll = new LatestRequest();
 
   const wanted = (): FaultOptions => {
     const { killed, ...others } = keptFaults(present);
@@ -97,8 +99,7 @@ export function createFaultsPanel(
     return { ...entered, ...others, ...(dead?.length ? { killed: dead } : {}) };
   };
   const preview = () => setText(code, codeOfFaults(wanted()));
-  const poll = async (): Promise<void> => {
-    const news = await call('faultsMet', known);
+  const show = (news: FaultsUpdate): void => {
     ({ present, known } = news);
     for (const { update } of fields) update(news);
     const rows = createKeptRows(news);
@@ -114,6 +115,8 @@ export function createFaultsPanel(
     const releases = fields.map(({ hold }) => hold());
     try {
       await call('setFaults', faults, codeOfFaults(faults));
+      // A response that is in flight would put the previous settings back into the fields.
+      poll.cancel();
       for (const release of releases) release();
     } catch (error) {
       problem.replaceChildren(messageOf(error));
@@ -167,7 +170,8 @@ export function createFaultsPanel(
   );
   const follow = async (): Promise<void> => {
     // Errors are ignored, because the page header already reports an unreachable cluster.
-    if (!container.hidden && !document.hidden) await poll().catch(() => {});
+    if (!container.hidden && !document.hidden)
+      await poll.run(call('faultsMet', known), show, () => {});
     setTimeout(follow, POLL_MS);
   };
   void follow();

@@ -24,8 +24,9 @@ import {
   type QueueView,
 } from '../../jobs/job-view.ts';
 import type { ViewSource } from '../../view.ts';
-import { createButton, html, setAttribute, setText } from '../dom.ts';
+import { createButton, html, setAttribute, setChildren, setText } from '../dom.ts';
 import { formatCount, plural } from '../format.ts';
+import { LatestRequest } from '../latest-request.ts';
 
 /**
  * The bounds of the interval at which the selected job queue is polled. The interval grows for a
@@ -47,10 +48,7 @@ const NO_QUEUES =
 const states = Object.keys(changesOf) as JobState[];
 
 export function createJobsPanel(container: HTMLElement, { call }: ViewSource): void {
-  /**
-   * The user's current selection. Every change creates a new object, so identity detects outdated
-   * responses. `queue` is `''` until a queue is found.
-   */
+  /** The user's current selection, which every change replaces. `queue` is `''` until a queue is found. */
   let wanted: QueueRequest = {
     queue: '',
     state: 'waiting',
@@ -59,6 +57,7 @@ export function createJobsPanel(container: HTMLElement, { call }: ViewSource): v
     opened: null,
   };
   let shown: QueueRequest | null = null;
+  const queueRequest = new LatestRequest();
   let queuesMs = Number.NEGATIVE_INFINITY;
   let timer = 0;
   let isReading = false;
@@ -125,31 +124,34 @@ export function createJobsPanel(container: HTMLElement, { call }: ViewSource): v
     choice.value = wanted.queue;
   };
 
+  const showResponse = (view: QueueView | null): void => {
+    if (view !== null) show(view);
+    body.hidden = view === null;
+    setText(status, view === null ? NO_QUEUES : '');
+    for (const part of [status, body]) part.classList.remove('stale');
+  };
+  const showError = (error: unknown): void => {
+    setText(status, `${messageOf(error)} Retrying…`);
+    for (const part of [status, body]) part.classList.add('stale');
+  };
+
   const poll = async (): Promise<void> => {
     clearTimeout(timer);
     if (isReading || container.hidden || document.hidden) return;
     isReading = true;
     const beganMs = performance.now();
-    let asked = wanted;
-    try {
-      if (beganMs - queuesMs >= QUEUES_MS) await readQueues();
-      asked = wanted;
-      const view = asked.queue === '' ? null : await call('readQueue', asked);
-      if (view !== null && asked === wanted) show(view);
-      body.hidden = view === null;
-      setText(status, view === null ? NO_QUEUES : '');
-      for (const part of [status, body]) part.classList.remove('stale');
-    } catch (error) {
-      setText(status, `${messageOf(error)} Retrying…`);
-      for (const part of [status, body]) part.classList.add('stale');
-    }
+    const hasQueues =
+      beganMs - queuesMs < QUEUES_MS || (await readQueues().then(() => true, showError));
+    const read = () => (wanted.queue === '' ? Promise.resolve(null) : call('readQueue', wanted));
+    const isOutdated = hasQueues && !(await queueRequest.run(read(), showResponse, showError));
     isReading = false;
     const pauseMs = Math.max(POLL_MS_MIN, (performance.now() - beganMs) / READING_FRACTION_MAX);
-    timer = setTimeout(poll, asked === wanted ? Math.min(pauseMs, POLL_MS_MAX) : 0);
+    timer = setTimeout(poll, isOutdated ? 0 : Math.min(pauseMs, POLL_MS_MAX));
   };
 
   const want = (wish: Partial<QueueRequest>): void => {
     wanted = { ...wanted, ...wish };
+    queueRequest.cancel();
     void poll();
   };
   /**
@@ -158,6 +160,7 @@ export function createJobsPanel(container: HTMLElement, { call }: ViewSource): v
    */
   const select = (wish: Partial<QueueRequest>): void => {
     wanted = { ...wanted, listedMax: PAGE_COUNT, opened: null, ...wish };
+    queueRequest.cancel();
     for (const { state, button } of counts) {
       setAttribute(button, 'aria-pressed', String(state === wanted.state));
     }
@@ -334,11 +337,10 @@ function createJobList(options: ListOptions) {
         row.update(job, job.id === opened, wallMs);
         rows.set(name, row);
       }
-      for (const [name, { item }] of before) if (!rows.has(name)) item.remove();
-      for (const [index, { item }] of [...rows.values()].entries()) {
-        const present = element.children[index] ?? null;
-        if (present !== item) element.insertBefore(item, present);
-      }
+      setChildren(
+        element,
+        [...rows.values()].map(({ item }) => item),
+      );
     },
   };
 }

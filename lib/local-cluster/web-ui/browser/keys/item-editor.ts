@@ -63,11 +63,24 @@ interface EditorOptions {
   readonly readAgain?: () => void;
 }
 
+export interface ItemEditor {
+  readonly element: HTMLElement;
+  /** True once the user has typed something, and while a change is in flight. */
+  readonly hasUnsavedWork: boolean;
+  focus(): void;
+  /** Closes the editor, unless that would lose unsaved work. */
+  dismiss(): void;
+}
+
 export function createItemEditor(
   source: ViewSource,
   { store, item, keyNames, close, onSaved, onRemoved, readAgain, ...given }: EditorOptions,
-): HTMLElement {
-  const values = item?.values ?? [emptyValue(store.kind, keyNames, given.format)];
+): ItemEditor {
+  /** The siblings, with the user's edits to those that are not shown. */
+  const values = [...(item?.values ?? [emptyValue(store.kind, keyNames, given.format)])];
+  let shownIndex = 0;
+  let isEdited = false;
+  let isBusy = false;
   const keyInputs =
     item === null && store.kind !== 'table'
       ? createKeyInputs(store.kind, given.keyTypes ?? null)
@@ -123,9 +136,25 @@ export function createItemEditor(
     text.rows = Math.min(ROW_COUNT_MAX, Math.ceil(rowCount) + 1);
     showSaved();
   };
+  const showSibling = (index: number): void => {
+    values[shownIndex] = valueNow();
+    shownIndex = index;
+    show(values[index]!);
+  };
+  /** Locks the fields during a change, because the editor closes afterward and would drop further edits. */
+  const setBusy = (next: boolean): void => {
+    isBusy = next;
+    editor.ariaBusy = String(next);
+    for (const field of [...keyInputs, text, ttl.input]) field.readOnly = next || lock !== null;
+  };
+  const dismiss = (): void => {
+    if (isBusy) return;
+    if (isEdited) problem.replaceChildren('This item has unsaved changes. Click Save or Discard.');
+    else close();
+  };
   const change = async (run: (shown: string) => Promise<void>): Promise<void> => {
-    if (editor.ariaBusy === 'true') return;
-    editor.ariaBusy = 'true';
+    if (isBusy) return;
+    setBusy(true);
     const shown = code.textContent;
     const sent = editNow();
     problem.replaceChildren();
@@ -134,7 +163,7 @@ export function createItemEditor(
     } catch (error) {
       problem.replaceChildren(messageOf(error));
       const isOld = messageOf(error) === conflictMessages.changed;
-      editor.ariaBusy = 'false';
+      setBusy(false);
       if (isOld && readAgain !== undefined) problem.append(' ', createButton('Reload', readAgain));
       if (messageOf(error).includes(UNREADABLE_NOTE)) {
         problem.append(
@@ -179,6 +208,7 @@ export function createItemEditor(
 
   const saveButton = createButton('Save', () => save());
   const removeButton = createButton('Delete', remove);
+  const closeButton = createButton('Close', () => isBusy || close());
   removeButton.className = 'remove';
   for (const control of [format, ttl.input, saveButton]) control.disabled = lock !== null;
   for (const type of ['pointerenter', 'focus']) {
@@ -203,7 +233,7 @@ export function createItemEditor(
     'div',
     { class: 'editor' },
     ...keyInputs,
-    ...(values.length > 1 ? [createSiblings(values, show)] : []),
+    ...(values.length > 1 ? [createSiblings(values.length, showSibling)] : []),
     text,
     ...(lock === null ? [] : [html('p', {}, lock)]),
     html(
@@ -213,7 +243,7 @@ export function createItemEditor(
         saveButton,
         ...(item === null ? [] : [removeButton]),
         ...(canExplain ? [explanation.button] : []),
-        createButton('Close', close),
+        closeButton,
         format,
         ...(store.kind === 'table' ? [] : [html('label', {}, 'TTL (seconds) ', ttl.input)]),
       ],
@@ -221,28 +251,38 @@ export function createItemEditor(
     ...[problem, code, explanation.view],
   );
   editor.addEventListener('input', showSaved);
+  for (const field of [...keyInputs, text, ttl.input]) {
+    field.addEventListener('input', () => {
+      isEdited = true;
+      setText(closeButton, 'Discard');
+    });
+  }
   editor.addEventListener('keydown', (event) => {
-    if (event.key === 'Escape') close();
+    if (event.key === 'Escape') dismiss();
     else if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) save();
   });
   show(values[0]!);
-  return editor;
+  return {
+    element: editor,
+    get hasUnsavedWork() {
+      return isEdited || isBusy;
+    },
+    focus: () => (keyInputs.find(({ required }) => required) ?? text).focus(),
+    dismiss,
+  };
 }
 
 /**
  * Creates the buttons that switch between siblings (concurrent values). Saving one replaces all of
  * them.
  */
-function createSiblings(
-  values: readonly ValueText[],
-  show: (value: ValueText) => void,
-): HTMLElement {
-  const buttons = values.map((value, index) =>
-    createButton(`Sibling ${index + 1}`, () => choose(value, index)),
+function createSiblings(count: number, show: (index: number) => void): HTMLElement {
+  const buttons = Array.from({ length: count }, (_, index) =>
+    createButton(`Sibling ${index + 1}`, () => choose(index)),
   );
-  const choose = (value: ValueText, chosen: number): void => {
+  const choose = (chosen: number): void => {
     for (const [index, button] of buttons.entries()) button.ariaPressed = String(index === chosen);
-    show(value);
+    show(chosen);
   };
   buttons[0]!.ariaPressed = 'true';
   const note = html('span', {}, 'Saving replaces all siblings with the value shown.');

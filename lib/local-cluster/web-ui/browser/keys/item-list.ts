@@ -1,18 +1,26 @@
 /**
  * The list of a store's items, where each item is a button that opens its editor. The list is a
  * single Tab stop, and the arrow keys move between items.
+ *
+ * Invariant: an item keeps its row while it is listed. A row with unsaved work or an Undo button stays even if
+ * its item is no longer listed.
  */
-import { messageOf } from '../../../../core/errors.ts';
 import type { ItemSummary, ItemView, StoreName } from '../../items/item-view.ts';
 import type { ViewSource } from '../../view.ts';
-import { html, setText } from '../dom.ts';
-import { plural } from '../format.ts';
-import { createItemEditor } from './item-editor.ts';
+import { html, setChildren } from '../dom.ts';
+import { createItemRow, type ItemRow } from './item-row.ts';
 
-export function createItemList(source: ViewSource) {
+/** @param onChanged Called after a row has saved, deleted or restored its item, with false if the item was not listed. */
+export function createItemList(
+  source: ViewSource,
+  store: StoreName,
+  onChanged: (wasListed: boolean) => void,
+) {
   const element = html('ol', { class: 'items' });
-  let store: StoreName;
-  let first: ItemSummary | undefined;
+  /** The rows of the items that the loaded pages contain, by key. */
+  let matches = new Map<string, ItemRow>();
+  /** All rows in their order. */
+  let rows: readonly ItemRow[] = [];
 
   element.addEventListener('keydown', (event) => {
     const step = { ArrowUp: -1, ArrowDown: 1 }[event.key];
@@ -32,130 +40,41 @@ export function createItemList(source: ViewSource) {
 
   return {
     element,
-    get isEmpty() {
-      return element.childElementCount === 0;
+    get hasMatches(): boolean {
+      return matches.size > 0;
     },
-    clear(next: StoreName): void {
-      store = next;
-      first = undefined;
-      element.replaceChildren();
+    get hasUnsavedWork(): boolean {
+      return rows.some((row) => row.hasUnsavedWork);
     },
     async readFirst(): Promise<ItemView | null> {
+      const [first] = matches.values();
       return first === undefined ? null : source.call('readItem', { store, key: first.key });
     },
-    add(items: readonly ItemSummary[]): void {
-      first ??= items[0];
-      const rows = items.map((item) => createRow(source, store, item));
-      element.append(...rows);
+    /** Shows a page of items. The first page replaces all others. */
+    show(items: readonly ItemSummary[], isFirstPage: boolean): void {
+      const known = new Map(rows.map((row) => [JSON.stringify(row.key), row]));
+      if (isFirstPage) matches = new Map();
+      for (const item of items) {
+        const id = JSON.stringify(item.key);
+        known.get(id)?.update(item);
+        matches.set(
+          id,
+          known.get(id) ?? createItemRow(source, store, item, () => onChanged(matches.has(id))),
+        );
+      }
+      const next = [...matches.values()];
+      let at = -1;
+      for (const row of rows) {
+        if (matches.has(JSON.stringify(row.key))) at = next.indexOf(row);
+        else if (row.isPinned) next.splice(++at, 0, row);
+      }
+      rows = next;
+      setChildren(
+        element,
+        rows.map((row) => row.element),
+      );
       const top = element.querySelector<HTMLElement>('.item');
       if (top !== null && element.querySelector('.item[tabindex="0"]') === null) top.tabIndex = 0;
     },
   };
-}
-
-function createRow(source: ViewSource, store: StoreName, first: ItemSummary): HTMLElement {
-  const { call } = source;
-  const label = html('span', { class: 'item-key' });
-  const notes = html('span', { class: 'item-notes' });
-  const preview = html('span', { class: 'item-value' });
-  const button = html(
-    'button',
-    { type: 'button', class: 'item', tabindex: -1, 'aria-expanded': 'false' },
-    ...[label, notes, preview],
-  );
-  const row = html('li', {}, button);
-  let item = first;
-
-  const show = (next: ItemSummary): void => {
-    item = next;
-    label.replaceChildren(...next.label.map((part) => html('b', {}, part)));
-    setText(preview, next.preview);
-    setText(notes, notesOn(next).join(', '));
-  };
-  const close = (): void => {
-    row.replaceChildren(button);
-    button.setAttribute('aria-expanded', 'false');
-  };
-  const read = async (): Promise<void> => {
-    try {
-      const found = await call('readItem', { store, key: item.key });
-      if (found === null) showRemoved('no longer exists');
-      else open(found);
-    } catch (error) {
-      row.replaceChildren(button, html('p', { role: 'alert' }, messageOf(error)));
-    }
-  };
-  const open = (found: ItemView): void => {
-    show(found);
-    const editor = createItemEditor(source, {
-      store,
-      item: found,
-      keyNames: [],
-      close: () => {
-        close();
-        button.focus();
-      },
-      onSaved: async () => {
-        const saved = await call('readItem', { store, key: item.key });
-        if (saved !== null) show(saved);
-        close();
-        button.focus();
-      },
-      onRemoved: offerUndo,
-      readAgain: read,
-    });
-    row.replaceChildren(button, editor);
-    button.setAttribute('aria-expanded', 'true');
-    editor.querySelector('textarea')?.focus();
-  };
-  const showRemoved = (how: string, ...more: HTMLElement[]): void => {
-    const text = html('p', { role: 'status' }, html('b', {}, item.label.join(' ')), ` ${how}`);
-    row.replaceChildren(html('div', { class: 'removed' }, text, ...more));
-  };
-  /**
-   * Replaces the row with a deletion notice and an Undo button.
-   *
-   * @param removal The ID to pass to `restoreItem`.
-   */
-  const offerUndo = (removal: number, code: string): void => {
-    const undo = html('button', { type: 'button', class: 'undo' }, 'Undo');
-    undo.addEventListener('click', async () => {
-      try {
-        await call('restoreItem', removal);
-        close();
-        button.focus();
-      } catch (error) {
-        showRemoved(`could not be restored. ${messageOf(error)}`);
-      }
-    });
-    showRemoved('was deleted', undo, html('code', {}, code));
-    undo.focus();
-  };
-  button.addEventListener('click', () => {
-    if (button.ariaExpanded === 'true') close();
-    else void read();
-  });
-  show(first);
-  return row;
-}
-
-function notesOn({ siblingCount, expiresMs }: ItemSummary): string[] {
-  return [
-    ...(siblingCount > 1 ? [plural(siblingCount, 'sibling')] : []),
-    ...(expiresMs === null ? [] : [spanUntil(expiresMs)]),
-  ];
-}
-
-const units = [
-  ['day', 86_400_000],
-  ['hour', 3_600_000],
-  ['minute', 60_000],
-  ['second', 1000],
-] as const;
-
-function spanUntil(endMs: number): string {
-  const leftMs = endMs - Date.now();
-  if (leftMs <= 0) return 'expired';
-  const [unit, unitMs] = units.find(([, ms]) => leftMs >= ms) ?? units.at(-1)!;
-  return `expires in ${plural(Math.round(leftMs / unitMs), unit)}`;
 }

@@ -3,6 +3,7 @@
  * panel shows the key's replicas, the earlier requests, and a sequence diagram of one of them.
  */
 
+import { messageOf } from '../../../../core/errors.ts';
 import { REQUESTS_BUCKET } from '../../own-buckets.ts';
 import {
   type ClientRequest,
@@ -12,8 +13,9 @@ import {
   type KeyReplica,
 } from '../../requests/request-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
-import { html, setAttribute, setText } from '../dom.ts';
+import { html, setText } from '../dom.ts';
 import { createExplanationView } from '../explanation-view.ts';
+import { LatestRequest } from '../latest-request.ts';
 import { colorOf } from '../ring/node-mark.ts';
 import { createRequestList } from './request-list.ts';
 import { createSequencePicture } from './sequence-picture.ts';
@@ -47,11 +49,13 @@ export function createRequestPanel(
     store: { kind: 'bucket', name: REQUESTS_BUCKET },
     key: key.value,
   }));
-  const refreshReplicas = async (): Promise<void> => {
-    const { value } = key;
-    const found = value === '' ? [] : await source.call('copies', value);
-    if (value === key.value) copies.update(found);
-  };
+  const replicasRequest = new LatestRequest();
+  const refreshReplicas = (): Promise<boolean> =>
+    replicasRequest.run(
+      key.value === '' ? Promise.resolve([]) : source.call('copies', key.value),
+      copies.update,
+      ignoreConnectionError,
+    );
 
   const follow = async (
     id: number,
@@ -73,14 +77,22 @@ export function createRequestPanel(
       preview: (request: ClientRequest) => setText(code, codeOfRequest(request)),
       async send(request: ClientRequest) {
         const response = await source.call('request', request);
-        follow(response.id, history.add(name, request, response)).catch(ignoreConnectionError);
+        const isOfShownKey = request.key === key.value;
+        const onSpans = history.add(name, request, response, isOfShownKey);
+        follow(response.id, onSpans).catch(ignoreConnectionError);
+        if (isOfShownKey) explanation.refresh();
         return response;
       },
     });
   const boxes = [createBox('Client 1', 'tea'), createBox('Client 2', 'milk')];
-  // The clients' contexts belong to the previous key, so they are discarded.
+  // Everything but the list of earlier requests belongs to the previous key.
   key.addEventListener('input', () => {
     for (const { forget } of boxes) forget();
+    explanation.clear();
+    history.deselect();
+    replicasRequest.cancel();
+    copies.update([]);
+    setText(code, '');
   });
   container.append(
     html('div', { class: 'key' }, html('label', {}, 'Key', key), explanation.button, copies.list),
@@ -94,7 +106,7 @@ export function createRequestPanel(
   const poll = async (): Promise<void> => {
     picture.update();
     for (const { update } of boxes) update(nodes(), replicaCount());
-    if (!container.hidden && !document.hidden) await refreshReplicas().catch(ignoreConnectionError);
+    if (!container.hidden && !document.hidden) await refreshReplicas();
     setTimeout(poll, POLL_MS);
   };
   poll();
@@ -121,7 +133,7 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
   /** The causal context that the client's last request returned. */
   let context: string | undefined;
   let cards: readonly HTMLElement[] = [];
-  let isBusy = false;
+  const latest = new LatestRequest();
   const known = html('ul', { class: 'known', 'aria-live': 'polite' });
   const value = html('input', {
     value: text,
@@ -137,30 +149,24 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
   const box = html('section', { class: 'client', 'aria-label': name }, html('h2', {}, name));
   box.append(coordinator, r.select, read, known, form);
 
-  const setBusy = (next: boolean): void => {
-    isBusy = next;
-    setAttribute(box, 'aria-busy', String(next));
+  const show = (...errors: string[]): void => {
+    box.ariaBusy = 'false';
+    known.replaceChildren(...cards, ...errors.map((text) => card(text, 'error')));
   };
-  const ask = async (request: ClientRequest): Promise<void> => {
+  const ask = (request: ClientRequest): void => {
     // Only one request may be in flight, because two writes with the same context would become
     // siblings.
-    if (isBusy) return;
+    if (latest.isPending) return;
     preview(request);
-    setBusy(true);
-    try {
-      const response = await send(request);
-      // The user may have entered another key while the request was in flight.
-      if (request.key !== key()) return;
-      if (response.error !== null) throw new Error(response.error);
-      context = response.context ?? undefined;
-      cards = cardsOf(request, response);
-      known.replaceChildren(...cards);
-    } catch (error) {
-      const message = error instanceof Error ? error.message : String(error);
-      known.replaceChildren(...cards, card(message, 'error'));
-    } finally {
-      setBusy(false);
-    }
+    box.ariaBusy = 'true';
+    const onResponse = (response: ClientResponse): void => {
+      if (response.error === null) {
+        context = response.context ?? undefined;
+        cards = cardsOf(request, response);
+        show();
+      } else show(response.error);
+    };
+    void latest.run(send(request), onResponse, (error) => show(messageOf(error)));
   };
   const through = () => (coordinator.value === '' ? {} : { coordinator: coordinator.value });
   const reading = (): ClientRequest => ({ type: 'read', key: key(), ...through(), ...r.chosen() });
@@ -199,6 +205,8 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
     },
     /** Resets the client as if it had never read the key. */
     forget(): void {
+      latest.cancel();
+      box.ariaBusy = 'false';
       context = undefined;
       cards = [];
       known.replaceChildren();

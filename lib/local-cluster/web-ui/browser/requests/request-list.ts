@@ -8,25 +8,31 @@ const ENTRY_COUNT_MAX = 50;
 export function createRequestList(draw: (spans: readonly TraceSpan[], client: string) => void) {
   const list = html('ol', { class: 'history', 'aria-label': 'Earlier requests' });
   let chosen: HTMLElement | null = null;
+  const choose = (button: HTMLElement | null): void => {
+    chosen?.setAttribute('aria-pressed', 'false');
+    button?.setAttribute('aria-pressed', 'true');
+    chosen = button;
+  };
   return {
     list,
-    /** Adds and chooses a request, and returns the function that receives its trace. */
+    /** Removes the sequence diagram of the chosen request. */
+    deselect(): void {
+      choose(null);
+      draw([], '');
+    },
+    /** Adds a request, and returns the function that receives its trace. */
     add(
       client: string,
       request: ClientRequest,
       response: ClientResponse,
+      isChosen: boolean,
     ): (spans: readonly TraceSpan[]) => void {
       let trace: readonly TraceSpan[] = [];
-      const choose = (): void => {
-        chosen?.setAttribute('aria-pressed', 'false');
-        chosen = button;
-        button.ariaPressed = 'true';
-      };
       const button = createButton(`${client}: ${describe(request, response)}`, () => {
-        choose();
+        choose(button);
         draw(trace, client);
       });
-      choose();
+      if (isChosen) choose(button);
       list.prepend(html('li', {}, button));
       list.children[ENTRY_COUNT_MAX]?.remove();
       return (spans) => {

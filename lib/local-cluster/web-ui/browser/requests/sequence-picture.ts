@@ -44,7 +44,7 @@ export function createSequencePicture(nodes: () => readonly NodeView[]) {
     figure,
     update,
     draw(spans: readonly TraceSpan[], client: string): void {
-      last = { spans, client };
+      last = spans.length === 0 ? null : { spans, client };
       figure.hidden = spans.length === 0;
       update();
     },

@@ -121,7 +121,9 @@ function targetOf(cluster: SimulatedCluster): CallTarget {
   return {
     config,
     nodeIds,
+    ring: () => ({ members: [] }),
     network: {
+      faults: () => network.faults(),
       partition: (groups) => network.partition(groups),
       block: (from, to) => network.block(from, to),
       unblock: (from, to) => network.unblock(from, to),
