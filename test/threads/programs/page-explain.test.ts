@@ -70,20 +70,20 @@ testWithBrowser(
 testWithBrowser(
   'web UI: Explain names the concurrent writes of siblings that no read has returned',
   async (t) => {
-    const user = await PageUser.open(t, { nodes: 5 });
+    const user = await PageUser.open(t, { nodes: 3 });
     const { cluster } = user;
-    await user.click('#several');
-    for (const id of ['a', 'b']) await user.click(`.tile[data-node=${id}]`);
+    await user.click('.tile[data-node=a]');
     await user.click('[data-action=isolate]');
-    await user.sees('#summary', /isolated: a, b/);
+    await user.sees('#summary', /isolated: a\)/);
     await user.click('[href="#requests"]');
     for (const [client, node] of [
       ['Client 1', 'a'],
-      ['Client 2', 'e'],
+      ['Client 2', 'b'],
     ] as const) {
       await user.choose(`[aria-label="Coordinator node for ${client}"]`, node);
+      await user.choose(`[aria-label="W for ${client}"]`, '1');
       await user.click(`[aria-label="${client}"] button`, 'Write');
-      await user.sees('.history', new RegExp(`^${client}: write cart: (tea|milk)`));
+      await user.sees('.history', new RegExp(`^${client}: write cart with W=1: (tea|milk)`));
     }
     await cluster.network.heal();
     await cluster.repair();

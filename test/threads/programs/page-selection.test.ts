@@ -123,7 +123,7 @@ testWithBrowser(
     const release = await user.delay('saveItem', () => user.click('.items button', 'Save'));
     t.deepEqual(await user.read('textarea', 'readOnly'), [true]);
     await release();
-    await user.browser.until(`${shown('.editor')}.length === 0`);
+    await user.browser.until(`${shown('.editor, .item')}.length === 0`);
     t.deepEqual(await user.cluster.map('first').get('ann first'), { state: 'edited' });
   },
 );

@@ -10,7 +10,7 @@ import type { ViewSource } from '../../view.ts';
 import { html, setChildren } from '../dom.ts';
 import { createItemRow, type ItemRow } from './item-row.ts';
 
-/** @param onChanged Called after a row has saved, deleted or restored its item, with false if the item was not listed. */
+/** @param onChanged Called after an edit, a deletion or an undo has ended, with false if its item was not listed. */
 export function createItemList(
   source: ViewSource,
   store: StoreName,

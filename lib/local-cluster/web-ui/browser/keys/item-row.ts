@@ -57,6 +57,10 @@ export function createItemRow(
     if (hadFocus) row.querySelector('button')?.focus();
   };
   const close = (): void => replace(button);
+  const finish = (): void => {
+    close();
+    onChanged();
+  };
   const showError = (error: unknown): void =>
     replace(button, html('p', { role: 'alert' }, messageOf(error)));
   const showRemoved = (how: string, ...more: HTMLElement[]): void => {
@@ -76,14 +80,12 @@ export function createItemRow(
       store,
       item,
       keyNames: [],
-      close,
-      onSaved: () => {
-        onChanged();
+      close: finish,
+      onSaved: () =>
         read((saved) => {
           show(saved);
-          close();
-        });
-      },
+          finish();
+        }),
       onRemoved: offerUndo,
       readAgain: () => read(open),
     });
@@ -99,13 +101,9 @@ export function createItemRow(
    * @param removal The ID to pass to `restoreItem`.
    */
   const offerUndo = (removal: number, code: string): void => {
-    const onRestored = (): void => {
-      close();
-      onChanged();
-    };
     const restore = (): void => {
       if (undoRequest.isPending) return;
-      void undoRequest.run(call('restoreItem', removal), onRestored, (error) =>
+      void undoRequest.run(call('restoreItem', removal), finish, (error) =>
         showRemoved(`could not be restored. ${messageOf(error)}`, undo),
       );
     };

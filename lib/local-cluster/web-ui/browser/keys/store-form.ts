@@ -37,13 +37,7 @@ export function createStoreForm(
   const form = html(
     'form',
     { class: 'store', id: 'store-form', hidden: '' },
-    ...[
-      kind,
-      name,
-      html('button', {}, 'Add its first item'),
-      createButton('Cancel', close),
-      problem,
-    ],
+    ...[kind, name, html('button', {}, 'Add an item'), createButton('Cancel', close), problem],
   );
   form.addEventListener('input', forget);
   form.addEventListener('keydown', ({ key }) => key === 'Escape' && close());
