@@ -9,7 +9,14 @@ import { coordinatorOf, describeObstacle, nodeFaults } from './obstacles.ts';
 import { CLOCK_ERROR_MS, type KeyState, type PastRequest } from './request-history.ts';
 import { capitalized, describeValue, labelOf, subjectOf } from './request-text.ts';
 import { type Absence, absenceOf, whyMissed } from './stale-reads.ts';
-import { includes, isAcknowledged, liveSiblingsOf, winnerOver } from './versions.ts';
+import {
+  has,
+  includes,
+  isAcknowledged,
+  isValueOfFailed,
+  liveSiblingsOf,
+  winnerOver,
+} from './versions.ts';
 
 /** Some sentences, each after a space, with the requests and faults that they name. */
 type Reason = Omit<Conclusion, 'kind'>;
@@ -41,10 +48,10 @@ export function siblings(read: PastRequest, evidence: KeyEvidence): Conclusion |
  * @param others The other conclusions. If one of them explains the same siblings, the result is `null`.
  */
 export function storedSiblings(
-  stored: KeyState,
-  evidence: KeyEvidence,
+  evidence: KeyEvidence & { readonly stored: KeyState },
   others: readonly Conclusion[],
 ): Conclusion | null {
+  const { stored } = evidence;
   const values = liveSiblingsOf(stored, stored.endMs);
   const isExplained = others.some(
     ({ kind, requests: [read] }) => kind === 'siblings' && values.every((one) => has(read!, one)),
@@ -65,12 +72,22 @@ function originOf(
       some.map((one) => describeValue(state, one)),
       ' and ',
     );
-  const writes = evidence.requests.filter(
-    (write) => isAcknowledged(write) && values.some((one) => has(write, one)),
-  );
+  const { requests } = evidence;
+  const writerOf = (version: DottedSibling): PastRequest | undefined => {
+    const failed = requests.filter(
+      (write) => write.startMs < state.endMs && isValueOfFailed(write, version, requests),
+    );
+    // A failed write is recognized only by its value, which must therefore be unambiguous.
+    const isCertain =
+      failed.length === 1 &&
+      values.filter((one) => isValueOfFailed(failed[0]!, one, requests)).length === 1;
+    return isCertain ? failed[0] : requests.find((one) => isAcknowledged(one) && has(one, version));
+  };
+  const writers = values.map(writerOf);
+  const writes = requests.filter((write) => writers.includes(write));
   const start = `${values.length} siblings, ${list(values)}`;
   const labels = shortList(writes.map(labelOf), ' and ');
-  const unknown = values.filter((one) => !writes.some((write) => has(write, one)));
+  const unknown = values.filter((_, index) => writers[index] === undefined);
   if (unknown.length > 0) {
     const known = writes.length === 0 ? '' : `, among others by ${labels}`;
     const subject =
@@ -78,17 +95,13 @@ function originOf(
     const text = `${start}. They were written concurrently${known}. The ${subject} not recorded as acknowledged, so the cause is unknown.`;
     return { text, requests: writes, faults: [] };
   }
-  const reason = whyUnseen(writes.at(-2)!, writes.at(-1)!, evidence);
+  const last = writes.slice(-2) as [PastRequest, PastRequest];
+  const reason = last.every(isAcknowledged) ? whyUnseen(...last, evidence) : NO_REASON;
   return {
     text: `${start}: ${labels} were concurrent, because none had a context that included another one.${reason.text}`,
     requests: [...writes, ...reason.requests],
     faults: reason.faults,
   };
-}
-
-/** True if a request has read or written this version. */
-function has({ siblings }: PastRequest, { actor, counter }: DottedSibling): boolean {
-  return siblings?.some((one) => one.actor === actor && one.counter === counter) === true;
 }
 
 /** Says why the context of a write did not include another write. A fault matters only if it made a read stale. */

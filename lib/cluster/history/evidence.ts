@@ -1,12 +1,14 @@
 /** The records from which conclusions about one key are drawn, and the form of a conclusion. */
 import type { FaultSpan } from './fault-spans.ts';
-import type { PastRequest } from './request-history.ts';
+import type { KeyState, PastRequest } from './request-history.ts';
 import type { NameOf } from './request-text.ts';
 
 export interface KeyEvidence {
   readonly requests: readonly PastRequest[];
   /** The requests that have not finished. */
   readonly inFlight?: readonly PastRequest[];
+  /** The versions that the running nodes store now. */
+  readonly stored?: KeyState;
   /** The faults, or `null` if they were not recorded. */
   readonly faults: readonly FaultSpan[] | null;
   readonly nameOf: NameOf;

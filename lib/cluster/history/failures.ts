@@ -1,7 +1,7 @@
 /** Explains a failed request or call: which nodes did not serve it and why, and whether a write was applied anyway. */
 import { VALUE_BYTES_MAX } from '../../client/request-log.ts';
-import { equalBytes } from '../../core/base/bytes.ts';
 import { shortList } from '../../core/base/short-list.ts';
+import type { DottedSibling } from '../../core/clock/version-set.ts';
 import { nodesAt } from '../../core/config/location.ts';
 import { asSentence } from '../../core/errors.ts';
 import type { Conclusion, KeyEvidence } from './evidence.ts';
@@ -20,7 +20,7 @@ import {
 } from './obstacles.ts';
 import { CLOCK_ERROR_MS, type PastRequest } from './request-history.ts';
 import { capitalized, describeValue, isOfMap, labelOf, subjectOf } from './request-text.ts';
-import { isAcknowledged } from './versions.ts';
+import { isValueOfFailed } from './versions.ts';
 
 /** The errors that say that nodes did not serve a request. Any other error states its own cause. */
 const OUTAGE_CODES =
@@ -168,30 +168,22 @@ type Outcome = Pick<Conclusion, 'text' | 'requests'>;
 
 const WAS_UNKNOWN = ' Its outcome was unknown to the caller, but';
 
-function outcomeOfWrite(write: PastRequest, { requests }: KeyEvidence): Outcome {
+function outcomeOfWrite(write: PastRequest, { requests, stored }: KeyEvidence): Outcome {
   const own = write.siblings![0]!.value;
-  // An equal value proves nothing if its version existed before, or belongs to an acknowledged write.
-  const known = requests
-    .filter((one) => isAcknowledged(one) || one.endMs < write.startMs)
-    .flatMap((one) => one.siblings ?? []);
-  const witness = readsAfter(write, requests).find((read) =>
-    read.siblings!.some(
-      ({ value, actor, counter }) =>
-        (value === null || own === null ? value === own : equalBytes(own, value)) &&
-        !known.some((one) => one.actor === actor && one.counter === counter),
-    ),
-  );
+  const isOwn = (version: DottedSibling): boolean => isValueOfFailed(write, version, requests);
+  const value =
+    own !== null && own.length >= VALUE_BYTES_MAX
+      ? `a new value with the same first ${VALUE_BYTES_MAX} bytes`
+      : 'its value';
+  const witness = readsAfter(write, requests).find((read) => read.siblings!.some(isOwn));
   if (witness === undefined) {
     const text =
-      ' It is unknown whether it was applied, because no recorded read shows its effect.';
+      own !== null && stored?.siblings?.some(isOwn)
+        ? `${WAS_UNKNOWN} a node stores ${value}.`
+        : ' It is unknown whether it was applied, because no recorded read shows its effect.';
     return { text, requests: [] };
   }
-  const effect =
-    own === null
-      ? 'found the key deleted'
-      : own.length < VALUE_BYTES_MAX
-        ? 'returned its value'
-        : `returned a new value with the same first ${VALUE_BYTES_MAX} bytes`;
+  const effect = own === null ? 'found the key deleted' : `returned ${value}`;
   return { text: `${WAS_UNKNOWN} ${labelOf(witness)} ${effect}.`, requests: [witness] };
 }
 

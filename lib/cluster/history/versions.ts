@@ -1,5 +1,8 @@
 /** Compares the versions of one key's recorded requests, to find the writes that a read or a later write has missed. */
 import type { LoggedRequest } from '../../client/logged-request.ts';
+import { VALUE_BYTES_MAX } from '../../client/request-log.ts';
+import { equalBytes } from '../../core/base/bytes.ts';
+import type { DottedSibling } from '../../core/clock/version-set.ts';
 import { counterOf, type VersionVector } from '../../core/clock/version-vector.ts';
 
 type Request = Pick<LoggedRequest, 'startMs' | 'endMs' | 'vector' | 'siblings'>;
@@ -12,6 +15,29 @@ export function includes(vector: VersionVector, { siblings }: Pick<Request, 'sib
 
 export function isAcknowledged({ type, error }: LoggedRequest): boolean {
   return type === 'write' && error === null;
+}
+
+/** True if a request has read or written this version. */
+export function has({ siblings }: Request, { actor, counter }: DottedSibling): boolean {
+  return siblings?.some((one) => one.actor === actor && one.counter === counter) === true;
+}
+
+/**
+ * True if a version has the value of a write whose outcome, and therefore whose dot, is unknown. An equal value
+ * proves nothing if its version existed before, or belongs to an acknowledged write.
+ */
+export function isValueOfFailed(
+  write: LoggedRequest,
+  version: DottedSibling,
+  requests: readonly LoggedRequest[],
+): boolean {
+  const own = write.siblings?.[0]?.value;
+  if (write.type !== 'write' || write.error?.definite !== false || own === undefined) return false;
+  const value = version.value?.subarray(0, VALUE_BYTES_MAX) ?? null;
+  const isEqual = value === null || own === null ? value === own : equalBytes(own, value);
+  const isKnown = (one: LoggedRequest): boolean =>
+    (isAcknowledged(one) || one.endMs < write.startMs) && has(one, version);
+  return isEqual && !requests.some(isKnown);
 }
 
 /** Returns the values that were neither deleted nor expired at a time. */

@@ -66,12 +66,13 @@ export async function explainKey(cluster: Cluster, wanted: InspectedKey): Promis
   const nameOf = nodeNames(host);
   const evidence = {
     ...{ requests, inFlight, nameOf, faults: faultSpansOf(earlier) },
+    stored: { key, siblings, startMs: nowMs, endMs: nowMs },
     members: host.membership.ring.members,
     replicas: replicaNodesOf(cluster, wanted),
   };
   const all = conclusionsOf(evidence);
   const latest = all.slice(-SHOWN.conclusionCount);
-  const stored = storedSiblings({ key, siblings, startMs: nowMs, endMs: nowMs }, evidence, latest);
+  const stored = storedSiblings(evidence, latest);
   const conclusions = stored === null ? latest : [stored, ...latest];
   const named = [
     ...conclusions.flatMap((one) => one.requests),

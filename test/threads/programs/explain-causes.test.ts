@@ -213,7 +213,7 @@ const situations: Record<string, Situation> = {
       for (const id of [B, C, X]) await node(id).pause();
       await fails(strictAt(A).put('k', 'new', SHORT));
     },
-    says: /^Write 1 failed while nodes [BC], [BC] were frozen\..* unknown whether it was applied/,
+    says: /^Write 1 failed while nodes [BC], [BC] were frozen\..* node stores its value/,
   },
   'a write to slow disks': {
     async plant({ node, strictAt, A, B, C, X }) {

@@ -138,15 +138,20 @@ test.serial(
 );
 
 test.serial(
-  'a write with an unknown outcome stays unknown until a read returns its value',
+  'a write with an unknown outcome stays unknown until a node or a read shows its value',
   async (t) => {
     const { cluster, said, at } = await open(t);
     await cluster.network.partition([['a'], ['b']]);
-    await t.throwsAsync(at().put('k', 'tea', { timeoutMs: 300 }));
+    await t.throwsAsync(at().put('k', 'tea', { timeoutMs: 300, coordinator: 'a' }));
+    await askUntil(async () => (await said()).includes('but a node stores its value'));
+    await cluster.node('a').kill();
     t.regex(
       await said(),
       /^Write 1 failed while the network was split into a \| b \| c\..* It is unknown whether it was applied/,
     );
+    await cluster.node('a').restart();
+    await at().put('k', 'milk', { w: 1, coordinator: 'b' });
+    t.regex(await said(), /^The key has 2 siblings, .*: write 1 and write 2 were concurrent/);
     await cluster.network.heal();
     await askUntil(
       async () =>

@@ -116,6 +116,10 @@ testWithBrowser(
     await click('[data-action=kill]');
     // The other nodes store hints for the killed node.
     await browser!.until(`${count('.tile.down')} === 1 && ${count('.owed')} > 0`);
+    await click('[data-node=c]');
+    await click('[data-action=isolate]');
+    await browser!.until(`${textOf('#summary')}.includes('isolated: c')`);
+    await click('[data-action=heal]');
     await browser!.evaluate(`location.hash = 'keys'`);
     await browser!.until(`${textOf('#panel-keys')}.includes('cart:')`);
 
