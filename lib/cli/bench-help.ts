@@ -100,9 +100,8 @@ afterward. The duration and the warm-up apply to each side of a comparison.
 
 With --data, the benchmark writes its records to the bucket or map "usertable"
 in that directory (with --compare, to one bucket or subdirectory per setting)
-and leaves them there. If it could change an application's data, it runs on a
-temporary copy, and rejects --load-only and the events wipe, remove and replace.
-If only benchmarks have written to the directory, --disposable skips this check.
+and leaves them there. A directory that already has data is measured on a
+temporary copy, and rejects --load-only, unless you add --disposable.
 
 Examples:
   ringlet bench

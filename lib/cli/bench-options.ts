@@ -136,7 +136,7 @@ export function addBenchOptions(command: Command): Command {
     )
     .option('--no-load', 'skip the load phase and use the records that are already in --data')
     .addOption(new Option('--load-only', 'run only the load phase').conflicts(['compare', 'out']))
-    .option('--disposable', 'allow the benchmark to overwrite or destroy everything in --data')
+    .option('--disposable', 'measure --data itself instead of a copy, which may destroy its data')
     .option(
       '--strict',
       'use strict quorums for buckets, in which fallback nodes do not count (default: sloppy quorums)',

@@ -89,6 +89,19 @@ export const benchmarkMutants: readonly Mutant[] = [
     test: { file: rates, title: 'a spike is reported' },
   },
   {
+    id: 'data-measured-in-place',
+    bug: 'a benchmark changes a directory that has data without --disposable',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/benchmarking/engine/targets/data-directory.ts',
+        replace: '{ ...options, dataDir: copy }',
+        by: 'options',
+      },
+    ],
+    test: { file: 'test/cli/bench-data.test.ts', title: 'a comparison protects' },
+  },
+  {
     id: 'few-calls-between-zones',
     bug: 'so few map calls run at once that distant zones cause a queue',
     checkers: ['test'],

@@ -3,8 +3,7 @@
  * buckets of one cluster. Other settings have their own clusters, which stay open for the whole run.
  */
 
-import { existsSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { quote } from '../../../core/errors.ts';
 import type { Cluster, ClusterOptions, Durability } from '../../../index.ts';
 import { InputError } from '../../../terminal/exit.ts';
@@ -19,12 +18,11 @@ import {
   settingText,
   sideArguments,
 } from '../comparison/compared-settings.ts';
-import { withProtectedCluster } from '../data/protected-cluster.ts';
 import { type BenchPlan, hasOwnHost, quorumsOf } from '../plan.ts';
 import { uncachedOptions } from '../probes/read-cache.ts';
 import { describeNodes, describeZones } from '../report/descriptions.ts';
-import { Session } from '../run/session.ts';
 import { simulation } from '../simulation/current.ts';
+import { hasCluster, withProtectedCluster } from './data-directory.ts';
 import { storeOf } from './store.ts';
 import type { Target } from './target.ts';
 import { ALL_ZONES, NO_LOCATION } from './zone-clients.ts';
@@ -107,12 +105,11 @@ export async function withRingletTargets<T>(
   const settings = given.compare ?? [{}];
   const owns = settings.map((setting, index) => clusterSettingOf(setting, plan.sides[index]!));
   const isShared = owns.every((own) => settingText(own) === DEFAULT_SETTING);
-  if (!isShared && given.data !== undefined && existsSync(join(given.data, 'cluster.json'))) {
+  if (!isShared && given.data !== undefined && hasCluster(given.data)) {
     throw new InputError(
       `These settings need separate clusters, but ${quote(given.data)} is the data directory of one cluster. Pass a new directory to --data.`,
     );
   }
-  const tables = settings.map((setting, index) => collectionName(plan.sides[index]!, setting));
   const clusters = new Map<string, Cluster>();
   const targets: Target[] = [];
   const openRest = async (): Promise<T> => {
@@ -133,25 +130,20 @@ export async function withRingletTargets<T>(
         !isShared && { data: resolve(given.data, key.replace(/\W/g, '-')) }),
     };
     // Without this check, `--no-load` would create an empty cluster in a mistyped directory.
-    if (!given.load && !existsSync(join(flags.data!, 'cluster.json'))) {
+    if (!given.load && !hasCluster(flags.data!)) {
       throw new InputError(
         `--no-load needs the data of an earlier run, but ${quote(flags.data!)} has no cluster. Check --data, or run the benchmark once without --no-load.`,
       );
     }
     const { memoryBudget = terminal.memoryBudget } = flags;
     const options = optionsOf(flags, side);
-    const load = async (empty: Cluster): Promise<void> => {
-      const target = ringletTarget(empty, side, undefined, setting);
-      const session = new Session(side, target, empty.config.seed, terminal.signal);
-      await session.prepare().finally(() => session.close());
-    };
-    const data = { tables, isDisposable: given.disposable === true, load };
+    const data = { isDisposable: given.disposable === true, isLoadOnly: side.isLoadOnly };
     const use = (opened: Cluster): Promise<T> => {
       clusters.set(key, opened);
       return openRest();
     };
     if (!hasOwnHost(side))
-      return withProtectedCluster(options, side, data, { ...terminal, memoryBudget }, use);
+      return withProtectedCluster(options, data, { ...terminal, memoryBudget }, use);
     return simulation!.withHostedCluster(withMemoryBudget(options, { memoryBudget }), use);
   };
   return openRest();
@@ -186,7 +178,7 @@ async function targetOf(
     (plan.module ?? plan.requests) === null && plan.workload.proportions.INSERT < 1;
   if (!given.load && needsRecords && (await target.store.scan('\0', 1)) === 0) {
     throw new InputError(
-      `--no-load needs records in the ${plan.api} ${quote(collectionName(plan, setting))}, but it is empty. Run the same benchmark once without --no-load.`,
+      `--no-load needs records in the ${plan.api} ${quote(collectionName(plan, setting))}, but it is empty. Run the same benchmark once without --no-load, in a new directory or with --disposable.`,
     );
   }
   return { ...target, plan, isLoaded: !given.load };

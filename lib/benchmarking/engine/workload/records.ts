@@ -14,7 +14,6 @@ import {
   MalformedError,
 } from '../../../core/base/bytes.ts';
 import type { Prng } from '../../../core/base/prng.ts';
-import { STAMP_BYTES } from '../consistency/write-tracker.ts';
 import { fnv64, fnvDecimal } from './fnv-hash.ts';
 import { type NumberGenerator, uniform, ZipfianGenerator } from './generators.ts';
 import type { WorkloadSettings } from './settings.ts';
@@ -35,26 +34,6 @@ const OFFSET_COUNT = 262_139;
 export function recordName(settings: WorkloadSettings, index: number): string {
   const digits = settings.isKeyHashed ? fnvDecimal(fnv64(index)) : String(index);
   return settings.keyPrefix + digits.padStart(settings.keyDigitsMin, '0');
-}
-
-/** The first bytes of a record with YCSB's default field names. */
-const STANDARD_START = bytesOfText('\x06field0');
-
-/** Returns true if a key and value have the form of a YCSB record with the default field names. */
-export function isStandardRecord(key: unknown, value: Uint8Array): boolean {
-  const isNumbered = typeof key === 'string' && /\d$/.test(key);
-  return isNumbered && STANDARD_START.every((byte, index) => value[index] === byte);
-}
-
-/**
- * Returns true if {@link isStandardRecord} recognizes all records of a workload. In a very short
- * record, the write stamp overwrites the name of the first field.
- */
-export function hasStandardRecords(settings: WorkloadSettings): boolean {
-  const { fieldCount, fieldLengthDistribution, fieldLengthMin, fieldLengthMax } = settings;
-  const length = fieldLengthDistribution === 'constant' ? fieldLengthMax : fieldLengthMin;
-  const bytesMin = fieldCount * (STANDARD_START.length + length);
-  return settings.fieldNamePrefix === 'field' && bytesMin >= STANDARD_START.length + STAMP_BYTES;
 }
 
 /** Generates the values that operations write. */
