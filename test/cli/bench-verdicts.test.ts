@@ -1,4 +1,5 @@
 /** The verdicts of `ringlet bench` on simulated nodes with a known capacity. */
+import fs from 'node:fs';
 import test from 'ava';
 import { runCommand } from '../helpers/command/command.ts';
 import { at, filesOf, run } from '../helpers/command/search.ts';
@@ -99,3 +100,41 @@ test.serial(
     t.like(await simulate(load, '8s slow-disk a,b,c 1000ms'), { errors: 0, fellBehind: null });
   },
 );
+
+/** A log that writes one entry at a time, so slow disks lower its capacity. */
+const LOG = `export default {
+  setup: ({ cluster }) => ({ log: cluster.map('log'), last: Promise.resolve() }),
+  operations: { append: { run: ({ state }) => (state.last = state.last.then(() => state.log.set('head', 1))) } },
+};`;
+
+test.serial('all outputs give the times, the rate and the event of a backlog', async (t) => {
+  const file = filesOf(t, { 'log.mts': LOG });
+  const report = `${file}.html`;
+  const events = ['6s slow-disk a,b,c 50ms', '10s slow-disk a,b,c 0', '16s slow-disk a,b,c 100ms'];
+  const words = [...wordsOf('--nodes 3 --target 50 --duration 20s', events), '--workload', file];
+  const { backlogs, fellBehind, status } = await run(words);
+  t.is(status, 0);
+  t.is(backlogs.length, 2);
+  t.deepEqual(fellBehind, backlogs[0]);
+  const truths = [
+    { atSeconds: 6, endSeconds: 10, rate: 1000 / 51, event: events[0] },
+    { atSeconds: 16, endSeconds: 20, rate: 1000 / 101, event: events[2] },
+  ];
+  for (const [index, { rate, ...expected }] of truths.entries()) {
+    t.like(backlogs[index], { ...expected, offeredPerSecond: 50 });
+    t.true(Math.abs(backlogs[index].completedPerSecond / rate - 1) < 0.1);
+  }
+  const { stdout } = await runCommand([...words, '--out', report]);
+  for (const text of [stdout, fs.readFileSync(report, 'utf8')]) {
+    t.regex(
+      text,
+      /fell behind at 50 ops\/s, of which it completed (19|20), from 6 s to 10 s and in 1 later/,
+    );
+    t.regex(
+      text,
+      /fell behind after 16 s, at 50 ops\/s, and completed 10 ops\/s.*16s slow-disk a,b,c 100ms/,
+    );
+  }
+  const slo = await run([...words, '--slo', 'p50<1h', '--max-errors', '50%']);
+  t.like(slo, { status: 1, slo: { steps: [{ failures: ['rate'] }] } });
+});

@@ -29,6 +29,7 @@ import { withDrawnEvents } from './timeline/chaos-events.ts';
 import { runTimelines } from './timeline/timeline-run.ts';
 import { checkTimeline } from './timeline/validation.ts';
 import { checkLoadedRecords } from './validity.ts';
+import { judgePhase } from './verdicts/judge-phase.ts';
 
 /** Runs a benchmark whose targets are open, and whose records are not loaded yet. */
 export type Work = (setup: Setup, terminal: Terminal) => Promise<ExitStatus>;
@@ -70,7 +71,7 @@ async function run(options: BenchArguments, terminal: Terminal, work: Work): Pro
       if (commandsOf(side).length > 0) await checkTimeline(side, ringlet);
     }
     announce(plan, config, targets, output);
-    const sessions = createSessions(plan, targets, config.seed, signal);
+    const sessions = createSessions(plan, targets, config.seed, signal, judgePhase);
     for (const session of sessions) await checkLoadedRecords(session);
     const closeAll = () => Promise.allSettled(sessions.map((session) => session.close()));
     let status: ExitStatus;

@@ -3,6 +3,7 @@ import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.
 import { createPlan } from '../../../lib/benchmarking/engine/plan.ts';
 import { Session } from '../../../lib/benchmarking/engine/run/session.ts';
 import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
+import { judgePhase } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 export function planOf(given: Partial<BenchArguments>) {
@@ -28,7 +29,13 @@ export async function sessionOf(
   signal = new AbortController().signal,
 ) {
   const side = { label: 'test', durability: 'none', replicas: '1', isInProcess: true };
-  return new Session(await planOf(given), { ...side, store, close: async () => {} }, 1, signal);
+  return new Session(
+    await planOf(given),
+    { ...side, store, close: async () => {} },
+    1,
+    signal,
+    judgePhase,
+  );
 }
 
 /** Measures one run, without a load phase or a warm-up. */

@@ -4,6 +4,8 @@ import type { Mutant } from '../mutant.ts';
 const work = 'lib/benchmarking/engine/baseline/work.ts';
 const file = 'test/unit/bench/baseline-check.test.ts';
 const run = 'lib/benchmarking/engine/run';
+const verdicts = 'lib/benchmarking/engine/verdicts';
+const changes = 'test/unit/bench/capacity-changes.test.ts';
 const account = 'test/unit/bench/account.test.ts';
 const rates = 'test/unit/bench/sustained-rates.test.ts';
 
@@ -24,23 +26,67 @@ export const benchmarkMutants: readonly Mutant[] = [
   },
   {
     id: 'reads-hide-backlog',
-    bug: 'the test for a backlog sees only the first type of operation',
+    bug: 'the test for a backlog sees only the total of all types of operations',
     checkers: ['test'],
-    changes: [
-      {
-        file: `${run}/account.ts`,
-        replace: '[...this.kinds.values()].flatMap(',
-        by: '[...this.kinds.values()].slice(0, 1).flatMap(',
-      },
-    ],
+    changes: [{ file: `${verdicts}/backlog.ts`, replace: '[total, ...types]', by: '[total]' }],
     test: { file: rates, title: 'fast reads do not hide' },
   },
   {
     id: 'step-is-backlog',
     bug: 'a fault that lifts the latency to a new level counts as a rate that is not sustained',
     checkers: ['test'],
-    changes: [{ file: `${run}/account.ts`, replace: 'faultCount + 1', by: '1' }],
+    changes: [
+      { file: `${verdicts}/growth.ts`, replace: ' && !isLatencyStep(flow, from, to)', by: '' },
+    ],
     test: { file: account, title: 'a latency is no backlog' },
+  },
+  {
+    id: 'capacities-averaged',
+    bug: 'one interval of a backlog covers two capacities, and reports their mean',
+    checkers: ['test'],
+    changes: [
+      {
+        file: `${verdicts}/growth.ts`,
+        replace: 'change = rateChangeIn(flow, from, to)',
+        by: 'change = null',
+      },
+    ],
+    test: { file: changes, title: 'falls twice' },
+  },
+  {
+    id: 'backlog-names-first-event',
+    bug: 'a backlog is attributed to the first event of the run',
+    checkers: ['test'],
+    changes: [
+      {
+        file: `${verdicts}/backlog.ts`,
+        replace: 'started.findLast(',
+        by: 'started.find(',
+      },
+    ],
+    test: { file: changes, title: 'recovers twice' },
+  },
+  {
+    id: 'noise-is-backlog',
+    bug: 'random arrivals and jitter count as a backlog',
+    checkers: ['test'],
+    changes: [
+      {
+        file: `${verdicts}/growth.ts`,
+        replace: ' && shortfall > noiseLimitOf(flow, from, to)',
+        by: '',
+      },
+    ],
+    test: { file: account, title: 'raise no false alarm' },
+  },
+  {
+    id: 'unstarted-operations-forgotten',
+    bug: 'a backlog ends with the last operation that was started',
+    checkers: ['test'],
+    changes: [
+      { file: `${run}/account.ts`, replace: '0, this.scheduled(slot, slot + 1))', by: '0, 0)' },
+    ],
+    test: { file: changes, title: 'kept from starting' },
   },
   {
     id: 'timeouts-hide-overload',

@@ -3,6 +3,8 @@ import test from 'ava';
 import { Account } from '../../../lib/benchmarking/engine/run/account.ts';
 import { Schedule } from '../../../lib/benchmarking/engine/run/arrivals.ts';
 import { LoadCurve, type RatePoint } from '../../../lib/benchmarking/engine/run/load-curve.ts';
+import type { Backlog } from '../../../lib/benchmarking/engine/run/measurement.ts';
+import { backlogsOf } from '../../../lib/benchmarking/engine/verdicts/backlog.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 
 interface Outcome {
@@ -15,7 +17,6 @@ function judge(
   seconds: number,
   random: Prng | null,
   serve: (dueMs: number) => Outcome,
-  faultCount = 0,
 ) {
   const curve = new LoadCurve(points);
   const count = Math.floor(curve.countUntil(seconds));
@@ -34,8 +35,10 @@ function judge(
   const account = new Account(curve, 1000 * seconds);
   for (const sample of samples.sort((a, b) => a.endMs - b.endMs))
     account.record(sample, sample.endMs);
+  const backlogs = backlogsOf(account);
   return {
-    fellBehind: account.judge(false, faultCount)?.fellBehind ?? null,
+    backlogs,
+    fellBehind: backlogs[0] ?? null,
     sustained: account.sustainedPerSecond,
     finished: account.finishedPerSecond,
     succeeded: samples.filter(({ errorCode }) => errorCode === null).length / seconds,
@@ -88,7 +91,7 @@ function serverOf(capacity: number, deadlineMs: number, [downMs, upMs]: number[]
 }
 
 for (const [name, loadOf] of Object.entries(loads)) {
-  test(`${name}: no rate above the capacity is reported, and no load below 80% of it falls behind`, (t) => {
+  test(`${name}: no rate above the capacity is reported, and no load below 80% of it falls behind while the store is up`, (t) => {
     const wrong: string[] = [];
     let seed = 0;
     for (const capacity of [20, 100, 500])
@@ -103,7 +106,7 @@ for (const [name, loadOf] of Object.entries(loads)) {
                 outage.map((at) => 1000 * at * seconds),
                 ++seed % 3 ? 0 : 200,
               );
-              const { fellBehind, sustained, succeeded } = judge(
+              const { backlogs, fellBehind, sustained, succeeded } = judge(
                 points,
                 seconds,
                 isRandom ? new Prng(seed) : null,
@@ -111,10 +114,14 @@ for (const [name, loadOf] of Object.entries(loads)) {
               );
               // The throughput of a constant rate that does not fall behind counts all its successes.
               const passed = name === 'constant' && fellBehind === null ? succeeded : 0;
-              const reported = Math.max(passed, fellBehind?.completedPerSecond ?? sustained);
+              const rates = backlogs.map(({ completedPerSecond }) => completedPerSecond);
+              const reported = Math.max(passed, ...(fellBehind ? rates : [sustained]));
+              const [downSeconds, upSeconds] = outage.map((at) => at * seconds);
+              const isInOutage = ({ atSeconds, endSeconds }: Backlog): boolean =>
+                atSeconds > downSeconds! - 2 && endSeconds < upSeconds! + 2;
               if (
                 reported > 1.05 * capacity ||
-                (share < 0.8 && fellBehind) ||
+                (share < 0.8 && !backlogs.every(isInOutage)) ||
                 (share > 1.5 && !fellBehind)
               )
                 wrong.push(
@@ -125,7 +132,7 @@ for (const [name, loadOf] of Object.entries(loads)) {
                     share,
                     deadlineMs,
                     isRandom,
-                    fellBehind,
+                    backlogs,
                     reported,
                   }),
                 );
@@ -134,14 +141,13 @@ for (const [name, loadOf] of Object.entries(loads)) {
   });
 }
 
-const isSustained = (latencyMsOf: (dueMs: number) => number, rate = 200, faultCount = 0) =>
-  judge([[0, rate]], 10, null, (dueMs) => ({ latencyMs: latencyMsOf(dueMs) }), faultCount)
-    .fellBehind === null;
+const isSustained = (latencyMsOf: (dueMs: number) => number, rate = 200) =>
+  judge([[0, rate]], 10, null, (dueMs) => ({ latencyMs: latencyMsOf(dueMs) })).fellBehind === null;
 
-test('a latency is no backlog, however high it is and whenever it changes', (t) => {
+test('a latency is no backlog, however high it is, and neither is a short pause', (t) => {
   t.true(isSustained(() => 8000));
-  t.true(isSustained((ms) => (ms > 9000 ? 12_000 - ms : 1)));
-  t.true(isSustained((ms) => (ms > 7200 ? 1800 : ms > 3400 ? 900 : 1), 200, 2));
+  t.true(isSustained((ms) => (ms > 9000 ? 11_000 - ms : 1)));
+  t.true(isSustained((ms) => (ms > 7200 ? 1800 : ms > 3400 ? 900 : 1)));
   for (const rate of [2, 10, 100]) {
     const seeds = Array.from({ length: 200 }, (_, seed) => seed).filter((seed) => {
       const random = new Prng(seed);
@@ -149,6 +155,37 @@ test('a latency is no backlog, however high it is and whenever it changes', (t) 
     });
     t.true(seeds.length <= 2, `seeds ${seeds} at ${rate} ops/s`);
   }
+});
+
+test('a long stall is a backlog, although the store recovers at once', (t) => {
+  const { backlogs } = judge([[0, 100]], 20, null, (dueMs) => ({
+    latencyMs: dueMs >= 5000 ? Math.max(1, 9000 - dueMs) : 1,
+  }));
+  t.like(backlogs, [{ endSeconds: 9, completedPerSecond: 0 }]);
+  t.true(Math.abs(backlogs[0]!.atSeconds - 5) < 0.2);
+});
+
+test('random arrivals, service times and latencies raise no false alarm', (t) => {
+  const wrong: string[] = [];
+  let seed = 0;
+  for (const capacity of [5, 20, 100, 500])
+    for (const seconds of [5, 20, 60])
+      for (const share of [0.5, 0.8])
+        for (const jitterMs of [0, 20, 400])
+          for (const name of ['constant', 'ramp', 'step']) {
+            const random = new Prng(++seed);
+            let idleMs = 0;
+            const { points } = loads[name]!(share * capacity, seconds);
+            const { backlogs } = judge(points, seconds, random.split('arrivals'), (dueMs) => {
+              idleMs = Math.max(idleMs, dueMs) + (1000 * (0.5 + random.float())) / capacity;
+              return { latencyMs: idleMs - dueMs + jitterMs * random.float() };
+            });
+            if (backlogs.length > 0)
+              wrong.push(
+                JSON.stringify({ seed, capacity, seconds, share, jitterMs, name, backlogs }),
+              );
+          }
+  t.deepEqual(wrong, []);
 });
 
 test('a small overload is a backlog, also behind a high latency or late in the run', (t) => {

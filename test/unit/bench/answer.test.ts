@@ -13,6 +13,7 @@ import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
 import { runSlo } from '../../../lib/benchmarking/engine/slo/run-slo.ts';
 import { type BenchStore, StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
 import { invalidityOf } from '../../../lib/benchmarking/engine/validity.ts';
+import { judgePhase } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { storeOf as emptyStoreOf, planOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
@@ -60,7 +61,13 @@ async function answerFor(
     const target = { label, durability: 'none', replicas: '1', isInProcess: true, store };
     const plan = await planOf({ ...common, ...own });
     sessions.push(
-      new Session(plan, { ...target, close: async () => {} }, 1, new AbortController().signal),
+      new Session(
+        plan,
+        { ...target, close: async () => {} },
+        1,
+        new AbortController().signal,
+        judgePhase,
+      ),
     );
   }
   const [{ plan }, output] = [sessions[0]!, createOutput(true)];

@@ -34,9 +34,9 @@ for (const target of [98, 103]) {
       const open = (given: Options) =>
         sessionOf({ ...READS, target, ...given }, storeOf(queueOf(10)));
       const verdicts = await inVirtualTime(async () => [
-        (await (await open({})).measure()).fellBehind === null,
+        (await (await open({})).measure()).backlogs.length === 0,
         ...(await compareSessions([await open({}), await open({})])).map(
-          ({ fellBehind }) => fellBehind === null,
+          ({ backlogs }) => backlogs.length === 0,
         ),
         (await runStep(await open({ slo: parseSlo('p99<1h'), arrivals: 'uniform' }), target))!
           .passed,
@@ -93,7 +93,10 @@ test.serial(
       { target: 100, clients: 10 },
       storeOf(() => delay(5000 - performance.now())),
     );
-    t.like(run, { fellBehind: null, codes: ['held-back'] });
+    t.like(run, {
+      fellBehind: { atSeconds: 0, endSeconds: 5 },
+      codes: ['behind-schedule', 'held-back'],
+    });
     t.regex(run.text, /--clients 10 delayed the start of 4\d\d operations/);
   },
 );

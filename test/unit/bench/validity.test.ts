@@ -11,6 +11,7 @@ import {
   invalidityOf,
   validityNoticesOf,
 } from '../../../lib/benchmarking/engine/validity.ts';
+import { judgePhase } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 async function sessionOf(
@@ -26,7 +27,7 @@ async function sessionOf(
   const sqlite = openSqlite('memory');
   t.teardown(() => sqlite.close());
   const target = { ...sqlite, isLoaded, store: { ...sqlite.store, ...changes } };
-  return createSessions(plan, [target], 1, new AbortController().signal)[0]!;
+  return createSessions(plan, [target], 1, new AbortController().signal, judgePhase)[0]!;
 }
 
 const fail = () => Promise.reject(new StoreError('OOM', 'out of memory'));

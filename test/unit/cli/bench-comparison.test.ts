@@ -13,6 +13,7 @@ import { openSqlite } from '../../../lib/benchmarking/engine/targets/sqlite.ts';
 import { StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
 import type { Target } from '../../../lib/benchmarking/engine/targets/target.ts';
 import { WriteBatcher } from '../../../lib/benchmarking/engine/targets/write-batcher.ts';
+import { judgePhase } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 const never = { signal: new AbortController().signal };
@@ -32,7 +33,7 @@ async function compareTargets(
   seed: number,
   { signal } = never,
 ) {
-  const sessions = createSessions(plan, targets, seed, signal);
+  const sessions = createSessions(plan, targets, seed, signal, judgePhase);
   const { json } = await runComparison(plan, sessions, createOutput(true));
   const { comparison, rounds } = json as { comparison: SettingFigures[]; rounds: number };
   return { settings: comparison, roundCount: rounds, failure: failureOf(sessions) };

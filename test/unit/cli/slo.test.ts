@@ -130,7 +130,14 @@ function failuresOf(slo: string, model: StepModel): readonly Failure[] {
     });
   }
   const fellBehind = isBehind
-    ? { atSeconds: 0, offeredPerSecond: 1000, completedPerSecond: 950 }
+    ? {
+        atSeconds: 0,
+        endSeconds: 10,
+        offeredPerSecond: 1000,
+        meanOfferedPerSecond: 1000,
+        completedPerSecond: 950,
+        event: null,
+      }
     : null;
   return recorder.verdict({ opsPerSecond: 1000, notStarted, fellBehind, late: 0 }).failures;
 }

@@ -81,7 +81,7 @@ export async function compareSessions(sessions: readonly Session[]): Promise<Mea
       const part = await session.measure(round);
       if (signal.aborted) return totals;
       parts[index] = part;
-      if (part.fellBehind !== null || part.hasOverrun) doubtCounts[index]! += 1;
+      if (part.backlogs.length > 0 || part.hasOverrun) doubtCounts[index]! += 1;
       doneCount++;
     }
     for (const [index, part] of parts.entries()) totals[index]!.merge(part);

@@ -6,6 +6,7 @@ import type { BenchPlan } from '../plan.ts';
 import { drawBars, drawLatencies } from '../report/charts.ts';
 import { type CurvePoint, curvesOf, describeCurves, drawCurves } from '../report/curve.ts';
 import { formatList, operationLabel } from '../report/descriptions.ts';
+import { describeBacklogs } from '../report/load-notices.ts';
 import { drawTables, type ReportTable } from '../report/page.ts';
 import { columnsOf, warningsOf } from '../report/side-result.ts';
 import { type ModeReport, summariesOf } from '../results.ts';
@@ -57,9 +58,7 @@ export function drawFigures(
   });
   const { plan } = sessions[0]!;
   const { headline, charts } =
-    settings.length === 1
-      ? viewOfRun(plan, settings[0]!, sides[0]!)
-      : viewOfComparison(plan, settings, sides);
+    settings.length === 1 ? viewOfRun(plan, settings[0]!) : viewOfComparison(plan, settings, sides);
   const counts = settings.map(({ operations }) => operations);
   const [min, max] = [Math.min(...counts), Math.max(...counts)].map(formatCount);
   return {
@@ -77,15 +76,15 @@ export function drawFigures(
   };
 }
 
-function viewOfRun(plan: BenchPlan, run: SettingFigures, point: CurvePoint): View {
+function viewOfRun(plan: BenchPlan, run: SettingFigures): View {
   const rows = kindsOf(plan, [run]).map((kind) => {
     const figures = run.byOperation[kind]!;
     const note = `${formatCount(figures.opsPerSecond.median)} ops/s`;
     return { label: operationLabel(plan, kind), note, isNoteStrong: false, figures };
   });
   return {
-    headline: point.isBehind
-      ? `Throughput is ${formatCount(point.opsPerSecond)} ops/s, below the target of ${formatCount(point.load)} ops/s${describeFlaws([run], false)}`
+    headline: run.fellBehind
+      ? `The ${run.bottleneck === null ? 'store' : 'run'} ${describeBacklogs(run.backlogs)}${describeFlaws([run], false)}`
       : describeRun(run),
     charts: rows.length === 0 ? [] : [drawLatencies('Latency of each operation (ms)', rows)],
   };

@@ -13,7 +13,7 @@ import { RecordHistory } from './record-history.ts';
  * The size of a stamp, which replaces the last bytes of a value. It has a 32-bit ID of the run, to
  * recognize values from earlier runs, and a 64-bit write number.
  */
-export const STAMP_BYTES = 12;
+const STAMP_BYTES = 12;
 
 /** The maximum number of keys that a report names. The rest are only counted. */
 const KEY_COUNT_MAX = 10;

@@ -24,6 +24,7 @@ import { operationLabel, sharesOf } from '../report/descriptions.ts';
 import { failureOf, Session } from '../run/session.ts';
 import type { Task } from '../run/task.ts';
 import { withRingletTargets } from '../targets/ringlet.ts';
+import { judgePhase } from '../verdicts/judge-phase.ts';
 import { type CountedRun, type CountName, type CountScope, totalsOf } from './counts.ts';
 import { IndirectWork } from './indirect-work.ts';
 
@@ -51,7 +52,7 @@ export function countSequence(
   if (hasIndirectWork) enableThreadCounts();
   return runUncounted(() =>
     withRingletTargets(plan, { ...given, seed }, terminal, async ([target]) => {
-      const session = new Session(plan, target!, seed, terminal.signal);
+      const session = new Session(plan, target!, seed, terminal.signal, judgePhase);
       const indirect = hasIndirectWork ? new IndirectWork(target!.ringlet!, terminal.signal) : null;
       const count: Count = indirect?.count.bind(indirect) ?? countWork;
       const run = await countSession(session, seed, count).catch(async (error: unknown) => {

@@ -2,10 +2,12 @@
 import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
 import type { SideRun } from '../results.ts';
 import { NOTABLE_SHARE } from '../run/bottleneck.ts';
-import type { Bottleneck } from '../run/measurement.ts';
+import type { Backlog, Bottleneck } from '../run/measurement.ts';
 import type { Session } from '../run/session.ts';
 import { simulationModel } from '../simulation/model.ts';
 import type { Notice } from './notices.ts';
+
+const LISTED_BACKLOG_COUNT = 5;
 
 /** Returns the rest of a sentence about an open loop whose bottleneck was not the store. */
 export function describeBottleneck(bottleneck: Bottleneck, clients: number): string {
@@ -43,17 +45,37 @@ function closedLoopNoticesOf(
   return [{ code: 'generator-bound', message }];
 }
 
+/** Returns the predicate of a headline about a side that has fallen behind. */
+export function describeBacklogs([first, ...rest]: readonly Backlog[]): string {
+  const { atSeconds, endSeconds, offeredPerSecond, completedPerSecond } = first!;
+  const [offered, completed] = [offeredPerSecond, completedPerSecond].map(formatCount);
+  const rate = `${offered} ops/s${offered === completed ? '' : `, of which it completed ${completed}`}`;
+  const later = rest.length > 0 ? ` and in ${plural(rest.length, 'later interval')}` : '';
+  return `fell behind at ${rate}, from ${atSeconds} s to ${endSeconds} s${later}`;
+}
+
+function describeInterval(subject: string, backlog: Backlog): string {
+  const { atSeconds, endSeconds, event } = backlog;
+  const offered = formatCount(backlog.offeredPerSecond);
+  const mean = formatCount(backlog.meanOfferedPerSecond);
+  return [
+    `${subject} fell behind${atSeconds > 0 ? ` after ${atSeconds} s,` : ''} at ${offered} ops/s, and completed ${formatCount(backlog.completedPerSecond)} ops/s.`,
+    `Its backlog grew until ${endSeconds} s${mean === offered ? '' : `, under a mean load of ${mean} ops/s`}.`,
+    ...(event === null ? [] : [`The preceding event was "${event}".`]),
+  ].join(' ');
+}
+
 function openLoopNoticesOf({ plan, inFlightCountMax }: Session, run: SideRun): Notice[] {
-  const { fellBehind, bottleneck, heldBack, notStarted, late, operations } = run;
+  const { backlogs, bottleneck, heldBack, notStarted, late, operations } = run;
   const notices: Notice[] = [];
-  if (fellBehind !== null) {
-    const { atSeconds, offeredPerSecond, completedPerSecond } = fellBehind;
-    const time = plan.curve === null ? '' : ` after ${atSeconds} s,`;
-    const [offered, completed] = [
-      offeredPerSecond,
-      plan.curve ? completedPerSecond : run.opsPerSecond,
-    ].map(formatCount);
-    const message = `The ${bottleneck === null ? 'store' : 'run'} fell behind${time} at ${offered} ops/s, and completed ${completed} ops/s. The latencies depend on how long its backlog grew.`;
+  if (backlogs.length > 0) {
+    const subject = bottleneck === null ? 'The store' : 'The run';
+    const texts = backlogs
+      .slice(0, LISTED_BACKLOG_COUNT)
+      .map((one) => describeInterval(subject, one));
+    const rest = backlogs.length - texts.length;
+    if (rest > 0) texts.push(`--json lists ${plural(rest, 'further interval')}.`);
+    const message = `${texts.join(' ')} The latencies depend on how long the backlog grew.`;
     notices.push({ code: 'behind-schedule', message });
   }
   if (late > 0) {

@@ -1,15 +1,13 @@
 /**
  * Finds out whether something other than the store has limited a run. The store is blamed only if nothing
  * else can be: the limit on operations in flight, the load generator's thread, or the window of Ringlet's client.
- * In an open loop, only the time in which the backlog grew counts as evidence.
+ * In an open loop, only the first interval in which the backlog grew counts as evidence.
  */
-import type { EventLoopUtilization } from 'node:perf_hooks';
 import { activeShareOf, BUSY_SHARE_MIN, NodeLoad, type NodeSample } from '../probes/node-load.ts';
 import { simulation } from '../simulation/current.ts';
 import { simulationModel } from '../simulation/model.ts';
-import type { Target } from '../targets/target.ts';
-import type { Bottleneck, ClusterSample, Measurement } from './measurement.ts';
-import type { Phase } from './phase-load.ts';
+import type { Evidence } from './evidence.ts';
+import type { Bottleneck } from './measurement.ts';
 
 /** A modeled node below this utilization limits nothing. */
 const UTILIZATION_MIN = 0.7;
@@ -23,27 +21,15 @@ const UNQUEUED_RATIO_MAX = 1.5;
 /** A smaller share of the operations explains nothing, whether they waited for something or failed. */
 export const NOTABLE_SHARE = 0.01;
 
-/** The counters of the benchmark's own thread, and of a cluster, at a time of a phase. */
-export interface LoadSample {
-  readonly atMs: number;
-  readonly thread: EventLoopUtilization;
-  readonly cluster: ClusterSample | undefined;
-}
-
-interface Evidence {
-  readonly phase: Phase;
-  readonly target: Target;
-  readonly measurement: Measurement;
-  /** The samples in the order of their times, from the start to the end of the phase. */
-  readonly samples: readonly LoadSample[];
-}
-
 export function bottleneckOf(evidence: Evidence): Bottleneck | null {
   const { phase, target, measurement } = evidence;
   const { operations, errors, opsPerSecond, heldBack, nodeLoad } = measurement.report();
-  const [fromMs, toMs] = measurement.growthMs ?? [0, Number.POSITIVE_INFINITY];
+  const [backlog] = measurement.backlogs;
+  const [fromMs, toMs] = backlog
+    ? [1000 * backlog.atSeconds, 1000 * backlog.endSeconds]
+    : [0, Number.POSITIVE_INFINITY];
   const inside = evidence.samples.filter(({ atMs }) => atMs >= fromMs && atMs <= toMs);
-  if (inside.length < 2 && (phase.curve || phase.faultCount)) return null;
+  if (inside.length < 2 && (phase.curve || phase.events?.length)) return null;
   const samples = inside.length < 2 ? evidence.samples : inside;
   const [first, last] = [samples[0]!, samples.at(-1)!];
   const threadShare = performance.eventLoopUtilization(last.thread, first.thread).utilization;
@@ -64,7 +50,7 @@ export function bottleneckOf(evidence: Evidence): Bottleneck | null {
     if (isAtLimit) return 'generator';
     return errors < notable && hasRoom ? 'clients' : null;
   }
-  if (measurement.fellBehind === null) return null;
+  if (backlog === undefined) return null;
   if (heldBack > notable) return hasRoom ? 'clients' : null;
   // SQLite and nodes without a worker thread run on the generator's thread, so they delay the starts themselves.
   const sharesThread = target.isInProcess && !target.cluster?.threads;

@@ -18,11 +18,24 @@ import {
   sampleNodes,
 } from '../probes/node-load.ts';
 import { readCountsOf } from '../probes/read-cache.ts';
-import type { FellBehind } from './account.ts';
+import type { Account } from './account.ts';
 import type { Sample } from './task.ts';
 
 /** `clients` is the limit on operations in flight, whether `--clients` or the memory has set it. */
 export type Bottleneck = 'clients' | 'generator' | 'window';
+
+/** An interval in which the backlog of an open loop grew. Its times count from the start of the run. */
+export interface Backlog {
+  readonly atSeconds: number;
+  readonly endSeconds: number;
+  /** The offered rate at the start of the interval. */
+  readonly offeredPerSecond: number;
+  readonly meanOfferedPerSecond: number;
+  /** The mean rate of successful operations in the interval. */
+  readonly completedPerSecond: number;
+  /** The last event before the interval, as in `26s slow-disk a 50ms`, or `null`. */
+  readonly event: string | null;
+}
 
 /** How a target served its operations. A member is `null` if it does not apply to the run. */
 export interface Observations {
@@ -32,8 +45,10 @@ export interface Observations {
   readonly nodeLoad: NodeLoadReport | null;
   /** The mean work of each type of operation in a cluster. */
   readonly work: Record<string, SampledWork> | null;
-  /** Where an open loop started to fall behind. It is `null` if the rate was sustained. */
-  readonly fellBehind: FellBehind | null;
+  /** The intervals in which an open loop fell behind. There are none if it kept up. */
+  readonly backlogs: readonly Backlog[];
+  /** The first of those intervals, or `null`. */
+  readonly fellBehind: Backlog | null;
   /** This names the resource that limited a closed loop or made an open loop fall behind, unless it was the store. */
   readonly bottleneck: Bottleneck | null;
   /** The number of operations whose start the limit on operations in flight has delayed. */
@@ -44,8 +59,9 @@ export interface Observations {
 
 /** Returns the observations of a run, without its other members. */
 export function observationsIn(run: Observations): Observations {
-  const { cache, consistency, nodeLoad, work, fellBehind, bottleneck, heldBack, late } = run;
-  return { cache, consistency, nodeLoad, work, fellBehind, bottleneck, heldBack, late };
+  const { cache, consistency, nodeLoad, work, backlogs, fellBehind, bottleneck, heldBack, late } =
+    run;
+  return { cache, consistency, nodeLoad, work, backlogs, fellBehind, bottleneck, heldBack, late };
 }
 
 /** The counters of the successful operations in a sample, and the size of that sample. */
@@ -107,10 +123,12 @@ export class Measurement {
   notStarted = 0;
   heldBack = 0;
   late = 0;
+  /** The account of an open loop. */
+  account: Account | null = null;
+  /** The loaded time that applies instead if an open loop has fallen behind. See {@link setLoadedMs}. */
+  overloadedMs: number | null = null;
   /** These findings apply to one uninterrupted phase, so merging does not pass them on. */
-  fellBehind: FellBehind | null = null;
-  /** The times between which the backlog grew most. */
-  growthMs: readonly [number, number] | null = null;
+  backlogs: readonly Backlog[] = [];
   sustainedPerSecond: number | null = null;
   bottleneck: Bottleneck | null = null;
   /** True if the operations spent most of their latency waiting for the load generator's thread. */
@@ -257,7 +275,8 @@ export class Measurement {
       consistency: this.readCounts.report(),
       nodeLoad: this.nodeLoad?.report(this.nodeCapacity) ?? null,
       work: work.length === 0 ? null : Object.fromEntries(work),
-      fellBehind: this.fellBehind,
+      backlogs: this.backlogs,
+      fellBehind: this.backlogs[0] ?? null,
       bottleneck: this.bottleneck,
       heldBack: this.heldBack,
       late: this.late,

@@ -52,7 +52,7 @@ export class OpenLoop implements Loop {
       : new Schedule(this.curve, this.count, this.lengthMs, arrivalRandom);
     this.catchUpMs = this.schedule?.catchUpMs ?? CATCH_UP_MS;
     this.cutoffMs = 1000 * secondsMax + this.catchUpMs;
-    this.account = new Account(this.curve, this.lengthMs);
+    this.account = new Account(this.curve, this.lengthMs, phase.events);
   }
 
   dueMs(index: number): number | Promise<number> {
@@ -110,13 +110,17 @@ export class OpenLoop implements Loop {
     total.notStarted = nextDueMs >= lengthMs ? 0 : Math.max(0, dueCount - startedCount);
     total.heldBack = this.heldBackCount + (this.isHeldBack ? total.notStarted : 0);
     const isAbandoned = total.notStarted > NOT_STARTED_SHARE_MAX * dueCount;
-    Object.assign(total, account.judge(isAbandoned, this.phase.faultCount));
+    account.close(
+      interruptedMs === null ? lengthMs : Math.min(lengthMs, interruptedMs),
+      isAbandoned ? nextDueMs : null,
+    );
+    total.account = account;
     total.sustainedPerSecond = account.sustainedPerSecond;
     const overrunMs = this.lastLatencyMs - (this.firstLatencyMs ?? 0);
     total.hasOverrun = overrunMs > Math.max(OVERRUN.msMin, OVERRUN.share * lengthMs);
     total.hasStartedLate = this.lateMs > this.latencyMs / 2 || (isAbandoned && !this.isHeldBack);
     if (interruptedMs !== null) return;
-    const isOverloaded = total.fellBehind !== null;
-    total.setLoadedMs(isOverloaded ? (1000 * startedCount) / account.finishedPerSecond : lengthMs);
+    total.setLoadedMs(lengthMs);
+    total.overloadedMs = (1000 * startedCount) / account.finishedPerSecond;
   }
 }

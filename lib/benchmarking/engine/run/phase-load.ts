@@ -1,6 +1,7 @@
 /** The description of a phase, which `phase.ts` runs. */
 import type { Prng } from '../../../core/base/prng.ts';
 import type { Timing } from '../../../core/base/time.ts';
+import type { EventReport } from '../../../scenarios/player.ts';
 import type { LoadCurve } from './load-curve.ts';
 import type { Sample } from './task.ts';
 
@@ -15,8 +16,8 @@ export interface Phase {
   readonly curve?: LoadCurve | null;
   /** Returns the due time of the next recorded request, which is infinite after the last one. */
   recordedMs?(): number | Promise<number>;
-  /** The number of faults that are injected during the phase. @default 0 */
-  readonly faultCount?: number;
+  /** The events of a timeline, whose reports are completed during the phase. */
+  readonly events?: readonly EventReport[];
   /** The time after which an operation of an open loop is late. @default no limit */
   readonly timeoutMs?: number;
   /** The source of an open loop's Poisson arrivals. Without it, they are evenly spaced. */

@@ -15,7 +15,7 @@ import { simulation } from '../simulation/current.ts';
 import type { Target } from '../targets/target.ts';
 import { CoreWorkload } from '../workload/core-workload.ts';
 import { operationKinds, type WorkloadSettings } from '../workload/settings.ts';
-import { bottleneckOf, type LoadSample } from './bottleneck.ts';
+import type { Judge, LoadSample } from './evidence.ts';
 import { Measurement, type PhaseReport, sampleCluster } from './measurement.ts';
 import { runPhase } from './phase.ts';
 import type { Phase } from './phase-load.ts';
@@ -56,9 +56,10 @@ export function createSessions(
   targets: readonly Target[],
   seed: number,
   signal: AbortSignal,
+  judge: Judge,
 ): Session[] {
   const stopped = AbortSignal.any([signal, ...targets.flatMap(({ failed }) => failed ?? [])]);
-  return targets.map((target) => new Session(target.plan ?? plan, target, seed, stopped));
+  return targets.map((target) => new Session(target.plan ?? plan, target, seed, stopped, judge));
 }
 
 /** Returns a sentence that says which target stopped or did not load its records, or `null`. */
@@ -88,12 +89,14 @@ export class Session {
   /** All operations after the warm-up, which decide whether the results are valid. */
   measured: Measurement = new Measurement();
   private readonly seed: number;
+  private readonly judge: Judge;
   private readonly arrivalRandom: Prng | null;
   private readonly replay: Replay | null = null;
   module: RunningWorkload | null = null;
   private nodeCapacity: number | null = null;
 
-  constructor(plan: BenchPlan, target: Target, seed: number, signal: AbortSignal) {
+  constructor(plan: BenchPlan, target: Target, seed: number, signal: AbortSignal, judge: Judge) {
+    this.judge = judge;
     this.plan = plan;
     this.target = target;
     this.seed = seed;
@@ -197,12 +200,7 @@ export class Session {
     const measurement = await runPhase(phase, nextTask, signal).finally(() => clearInterval(timer));
     const last = await sample();
     if (ringlet) measurement.recordCluster(samples[0]!.cluster!, last.cluster!, capacityOf(plan));
-    measurement.bottleneck = bottleneckOf({
-      phase,
-      target,
-      measurement,
-      samples: [...samples, last],
-    });
+    this.judge({ phase, target, measurement, samples: [...samples, last] });
     this.measured.merge(measurement);
     return measurement;
   }

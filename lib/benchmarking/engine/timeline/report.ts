@@ -6,6 +6,7 @@ import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
 import { type Markup, markup } from '../../charts/markup.ts';
 import { type BenchPlan, commandsOf, hasOwnHost } from '../plan.ts';
 import { formatList, UNKNOWN } from '../report/descriptions.ts';
+import { describeBacklogs } from '../report/load-notices.ts';
 import { formatStaleShare, nodeLoadTable } from '../report/observations.ts';
 import { type Condition, drawTables, drawTerms, type ReportTable } from '../report/page.ts';
 import { columnsOf, warningsOf } from '../report/side-result.ts';
@@ -156,7 +157,7 @@ function headlineOf(sides: readonly TimelineSide[]): string {
       `the p99 latency peaked at ${formatMs(peakOf(slowest))} ms${subjectOf([slowest])}`,
     );
   }
-  const hasLoadResult = plan.curve !== null && sides.some(({ run }) => run.fellBehind !== null);
+  const hasLoadResult = sides.some(({ run }) => run.fellBehind !== null);
   return [
     formatList(clauses).replace(/^no /, 'No '),
     ...(hasLoadResult ? [describeLoad(sides).replace(/^The/, 'the')] : []),
@@ -164,18 +165,14 @@ function headlineOf(sides: readonly TimelineSide[]): string {
   ].join('; ');
 }
 
-/** Names the rate at which each side fell behind, or else the highest one that it completed in time. */
+/** Says when and at which rate each side first fell behind, or else names the highest rate that it completed in time. */
 function describeLoad(sides: readonly TimelineSide[]): string {
   const texts = sides.map(({ label, run }) => {
     const isStore = run.fellBehind === null || run.bottleneck === null;
     const subject = sides.length > 1 ? label : isStore ? 'The store' : 'The run';
     if (run.fellBehind === null)
       return `${subject} kept up with up to ${formatCount(run.sustainedPerSecond!)} ops/s`;
-    const [offered, completed] = [
-      run.fellBehind.offeredPerSecond,
-      run.fellBehind.completedPerSecond,
-    ].map(formatCount);
-    return `${subject} fell behind at ${offered} ops/s${offered === completed ? '' : `, of which it completed ${completed}`}`;
+    return `${subject} ${describeBacklogs(run.backlogs)}`;
   });
   return formatList(texts);
 }

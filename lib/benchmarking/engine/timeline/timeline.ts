@@ -120,7 +120,7 @@ export class Timeline {
     const running = session.measure({
       ...changes,
       curve: plan.curve,
-      faultCount: this.player.reports.length,
+      events: this.reports,
       onBegin: () => {
         this.startMs = performance.now();
         changes.onBegin?.();
