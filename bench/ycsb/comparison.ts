@@ -9,7 +9,7 @@ import type { BenchPlan } from '../../lib/benchmarking/engine/plan.ts';
 import { createSessions, Session } from '../../lib/benchmarking/engine/run/session.ts';
 import { openSqlite } from '../../lib/benchmarking/engine/targets/sqlite.ts';
 import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
-import { judgePhase } from '../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { phaseJudge } from '../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { cacheFiles } from '../harness/page-cache.ts';
 import {
   CLIENT_COUNT,
@@ -46,7 +46,7 @@ class LoadedStore {
 }
 
 async function load(target: Target, plan: BenchPlan): Promise<void> {
-  const session = new Session(plan, target, 0, terminal.signal, judgePhase);
+  const session = new Session(plan, target, 0, terminal.signal, phaseJudge);
   await session.prepare();
   checkSession(session);
 }
@@ -66,7 +66,7 @@ async function compare(
     const recordCounts = sides.map(({ records }) => records);
     for (const { target, records } of sides) {
       const plan = await planOf(workload, { ...given, warmup, records, clients: CLIENT_COUNT });
-      sessions.push(...createSessions(plan, [target], seed, terminal.signal, judgePhase));
+      sessions.push(...createSessions(plan, [target], seed, terminal.signal, phaseJudge));
     }
     // In short turns, a store would flush during the turns of the others. Scans take too long.
     const isWrite = writeWorkloads.includes(workload);

@@ -4,7 +4,8 @@
  */
 import os from 'node:os';
 import path from 'node:path';
-import { type BenchStore, StoreError } from '../../lib/benchmarking/engine/targets/store.ts';
+import type { BenchStore } from '../../lib/benchmarking/engine/targets/store.ts';
+import { StoreError } from '../../lib/benchmarking/engine/targets/store-error.ts';
 import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
 import { messageOf } from '../../lib/core/errors.ts';
 import { freePorts, retryUntilSuccess, startServer } from '../harness/servers.ts';

@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { Session } from '../../lib/benchmarking/engine/run/session.ts';
 import { Timeline } from '../../lib/benchmarking/engine/timeline/timeline.ts';
-import { judgePhase } from '../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { phaseJudge } from '../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { cacheFiles } from '../harness/page-cache.ts';
 import { DISK_DELAY_MS, FAULTY_NODE } from '../timelines/catalog.ts';
 import type { Size } from './catalog.ts';
@@ -45,7 +45,7 @@ export async function measureFaults(size: Size, dataDir: string): Promise<Outcom
   const target = await ringletDriver('map', { dataDir }).open(plan);
   const cluster = target.ringlet!;
   const ended = new AbortController();
-  const session = new Session(plan, target, randomInt(2 ** 31), ended.signal, judgePhase);
+  const session = new Session(plan, target, randomInt(2 ** 31), ended.signal, phaseJudge);
   await session.warmUp();
   let balancedSeconds = 0;
   const runner = new Timeline(session, () => {

@@ -1,5 +1,6 @@
 /** Calls the engine of `ringlet bench` from the process of a trial. */
 import type { BenchArguments } from '../../lib/benchmarking/engine/arguments.ts';
+import { loadWorkloadModules } from '../../lib/benchmarking/engine/module/load.ts';
 import { type BenchPlan, createPlan } from '../../lib/benchmarking/engine/plan.ts';
 import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
 import { failureOf, type Session } from '../../lib/benchmarking/engine/run/session.ts';
@@ -29,7 +30,7 @@ export function argumentsOf(
 }
 
 export function planOf(workload: WorkloadName, given: Partial<BenchArguments>): Promise<BenchPlan> {
-  return createPlan(argumentsOf(workload, given), terminal.output);
+  return createPlan(argumentsOf(workload, given), loadWorkloadModules, terminal.output);
 }
 
 /** @throws if the session's store failed, or did not find a record that it had acknowledged */

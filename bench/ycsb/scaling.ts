@@ -1,7 +1,7 @@
 /** Compares clusters of several sizes whose nodes have a modeled capacity. */
 import { createSessions } from '../../lib/benchmarking/engine/run/session.ts';
 import { withRingletTargets } from '../../lib/benchmarking/engine/targets/ringlet.ts';
-import { judgePhase } from '../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { phaseJudge } from '../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { formatCount } from '../../lib/terminal/output.ts';
 import { LONG_RUN_FACTOR, NODE_CAPACITY, type Size } from './catalog.ts';
 import {
@@ -31,7 +31,7 @@ export async function measureScaling(size: Size): Promise<Outcome> {
     const plan = await planOf('a', given);
     await withRingletTargets(plan, given, terminal, async (targets) => {
       const { seed } = targets[0]!.ringlet!.config;
-      for (const session of createSessions(plan, targets, seed, terminal.signal, judgePhase)) {
+      for (const session of createSessions(plan, targets, seed, terminal.signal, phaseJudge)) {
         const report = await measureAlone(session);
         await session.close();
         checkSession(session, report);

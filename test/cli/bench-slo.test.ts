@@ -6,8 +6,8 @@ import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { parseSlo } from '../../lib/benchmarking/engine/slo/objective.ts';
-import { runStep, settle } from '../../lib/benchmarking/engine/slo/step.ts';
-import { StoreError } from '../../lib/benchmarking/engine/targets/store.ts';
+import { runStep, settle } from '../../lib/benchmarking/engine/slo/run-step.ts';
+import { StoreError } from '../../lib/benchmarking/engine/targets/store-error.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 import { sessionOf, storeOf } from '../helpers/load/bench-session.ts';
 

@@ -2,9 +2,12 @@
 import { resolve } from 'node:path';
 import { InputError } from '../../terminal/exit.ts';
 import type { ClusterArguments } from '../../terminal/options.ts';
-import type { Arrivals } from './run/arrivals.ts';
+import { ALL_ZONES } from './locations.ts';
 import type { Objective } from './slo/objective.ts';
-import { ALL_ZONES } from './targets/zone-clients.ts';
+
+/** Poisson arrivals are random, like those of independent users. Uniform ones are evenly spaced. In bursts, all
+ * clients start at the same instant, which provokes races. */
+export type Arrivals = 'poisson' | 'uniform' | 'bursts';
 
 /** The options of `ringlet bench`, as parsed by Commander. */
 export interface BenchArguments extends ClusterArguments {

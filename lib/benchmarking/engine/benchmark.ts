@@ -15,6 +15,7 @@ import { inheritOptions } from './baseline/inherited-options.ts';
 import { allSettingsOf, checkSameSettings } from './baseline/settings.ts';
 import { runComparison } from './comparison/comparison-run.ts';
 import { benchDefaults } from './defaults.ts';
+import { loadWorkloadModules } from './module/load.ts';
 import { type BenchPlan, commandsOf, createPlan } from './plan.ts';
 import { checkReportFile } from './report/file.ts';
 import { publish, type Setup } from './report/publish.ts';
@@ -29,7 +30,7 @@ import { withDrawnEvents } from './timeline/chaos-events.ts';
 import { runTimelines } from './timeline/timeline-run.ts';
 import { checkTimeline } from './timeline/validation.ts';
 import { checkLoadedRecords } from './validity.ts';
-import { judgePhase } from './verdicts/judge-phase.ts';
+import { phaseJudge } from './verdicts/judge-phase.ts';
 
 /** Runs a benchmark whose targets are open, and whose records are not loaded yet. */
 export type Work = (setup: Setup, terminal: Terminal) => Promise<ExitStatus>;
@@ -55,7 +56,7 @@ async function run(options: BenchArguments, terminal: Terminal, work: Work): Pro
   const { output, signal } = terminal;
   const baseline = options.baseline === undefined ? null : await readBaseline(options.baseline);
   const given = baseline === null ? options : inheritOptions(options, baseline);
-  const plan = await createPlan(given, output, signal);
+  const plan = await createPlan(given, loadWorkloadModules, output, signal);
   if (given.out !== undefined) checkReportFile(given.out);
   if (given.saveBaseline !== undefined) checkBaselineTarget(given.saveBaseline);
   await simulation?.begin();
@@ -71,7 +72,7 @@ async function run(options: BenchArguments, terminal: Terminal, work: Work): Pro
       if (commandsOf(side).length > 0) await checkTimeline(side, ringlet);
     }
     announce(plan, config, targets, output);
-    const sessions = createSessions(plan, targets, config.seed, signal, judgePhase);
+    const sessions = createSessions(plan, targets, config.seed, signal, phaseJudge);
     for (const session of sessions) await checkLoadedRecords(session);
     const closeAll = () => Promise.allSettled(sessions.map((session) => session.close()));
     let status: ExitStatus;

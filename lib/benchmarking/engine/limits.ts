@@ -1,7 +1,7 @@
 /** The limits of `--max-errors` and `--max-stale`. */
 import type { BenchPlan } from './plan.ts';
 import { formatShare } from './report/descriptions.ts';
-import type { SideRun } from './results.ts';
+import type { SideRun } from './run/measurement.ts';
 
 /** A check that a side failed. */
 export interface Violation {

@@ -4,19 +4,18 @@ import { MAJORITY, quorumSize } from '../../core/base/quorum-size.ts';
 import type { Replication } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type Output, round } from '../../terminal/output.ts';
+import type { Arrivals } from './arguments.ts';
 import { type BenchArguments, type ComparedSetting, checkArguments } from './arguments.ts';
 import { sideArguments, varies } from './comparison/compared-settings.ts';
 import { benchDefaults } from './defaults.ts';
-import { loadWorkloadModules, type WorkloadModule } from './module/load.ts';
-import { curveOf, type Requests, workloadOf } from './requests/replay.ts';
+import { ALL_ZONES, NO_LOCATION } from './locations.ts';
 import { openRequestFile } from './requests/request-file.ts';
-import type { Arrivals } from './run/arrivals.ts';
+import { curveOf, type Requests, workloadOf } from './requests/requests.ts';
 import type { LoadCurve } from './run/load-curve.ts';
 import { replayLengthOf, runLengthOf } from './run-length.ts';
 import { simulationModel } from './simulation/model.ts';
 import { type Objective, resolveObjectives } from './slo/objective.ts';
 import { parseTargets, type TargetAddress } from './targets/addresses.ts';
-import { ALL_ZONES, NO_LOCATION } from './targets/zone-clients.ts';
 import {
   checkTimes,
   defaultDurationOf,
@@ -32,6 +31,22 @@ import {
   type WorkloadSettings,
 } from './workload/settings.ts';
 
+/** The facts about a workload module that a plan needs. */
+export interface ModuleOutline {
+  /** The base name of the file, or its relative path if another module has the same base name. */
+  readonly name: string;
+  /** The fraction of the operations that each name gets. The fractions add up to 1. */
+  readonly shares: ReadonlyMap<string, number>;
+  /** The names of its instances. A module without `start` has none. */
+  readonly instances: readonly string[];
+}
+
+/** Imports the workload modules of a benchmark, and returns them by their files. */
+export type ModuleLoader = (
+  files: readonly string[],
+  signal: AbortSignal,
+) => Promise<ReadonlyMap<string | undefined, ModuleOutline>>;
+
 export interface BenchPlan {
   readonly name: string;
   /** The origins of the `-P` workloads, or `null` without `-P`. */
@@ -39,7 +54,7 @@ export interface BenchPlan {
   /** The YCSB workload. With a module, only its number of records and its length apply. */
   readonly workload: WorkloadSettings;
   /** The user's own workload, or `null` for a YCSB workload. */
-  readonly module: WorkloadModule | null;
+  readonly module: ModuleOutline | null;
   /** The recorded requests that replace the YCSB workload, which then only summarizes them. */
   readonly requests: Requests | null;
   /** The properties that the user has set and that no flag replaces. */
@@ -102,6 +117,7 @@ const CAPACITY_PER_CLIENT = 10;
  */
 export async function createPlan(
   given: BenchArguments,
+  loadModules: ModuleLoader,
   output: Output,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<BenchPlan> {
@@ -114,7 +130,7 @@ export async function createPlan(
     requests !== null && !given.loadOnly && (!isComparison || given.slo !== undefined);
   const events = (await readTimeline(given)) ?? (isFollowed ? [] : null);
   const files = new Set(all.flatMap(({ workload }) => workload ?? []));
-  const modules = await loadWorkloadModules([...files], signal);
+  const modules = await loadModules([...files], signal);
   const read = async (own: BenchArguments): Promise<GivenProperties> => {
     const properties = await readProperties(own.properties, own.property, output);
     for (const remark of remarksOf(properties.all)) output.remark(remark);

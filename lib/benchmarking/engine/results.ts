@@ -13,16 +13,14 @@ import {
 import { lowerPercentOf, upperPercentOf } from './baseline/noise.ts';
 import type { Notice } from './report/notices.ts';
 import type { Condition } from './report/page.ts';
-import type { Measurement, Observations, PhaseReport } from './run/measurement.ts';
+import {
+  type Measurement,
+  type PhaseReport,
+  type SideRun,
+  summariesOf,
+} from './run/measurement.ts';
 import type { Session } from './run/session.ts';
 import { sideOf } from './targets/target.ts';
-
-/** The measured run that stands for one side. */
-export interface SideRun
-  extends Observations,
-    Pick<PhaseReport, 'operations' | 'errors' | 'opsPerSecond' | 'notStarted'> {
-  readonly label: string;
-}
 
 /** A row of the answer's table. Its reasons are short phrases, such as `stale reads`. */
 export interface SideResult {
@@ -128,15 +126,4 @@ function operationMetricsOf(side: string, measurement: Measurement, run: PhaseRe
       return { ...metric, stepRatio: round(upperMs / value, 3), lowerBound };
     });
   });
-}
-
-/**
- * Returns the figures of an operation in a list, which is empty if the operation did not occur. A
- * user's operation can have the name of an inherited property, such as `constructor`.
- */
-export function summariesOf<T>(
-  { byOperation }: { readonly byOperation: Readonly<Record<string, T>> },
-  kind: string,
-): T[] {
-  return Object.hasOwn(byOperation, kind) ? [byOperation[kind]!] : [];
 }

@@ -1,14 +1,15 @@
 /** Plans and sessions of the benchmark engine, on stores with a known behavior. */
 import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
+import { loadWorkloadModules } from '../../../lib/benchmarking/engine/module/load.ts';
 import { createPlan } from '../../../lib/benchmarking/engine/plan.ts';
 import { Session } from '../../../lib/benchmarking/engine/run/session.ts';
 import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
-import { judgePhase } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 export function planOf(given: Partial<BenchArguments>) {
   const defaults = { properties: [], property: [], load: true, durability: 'memory' } as const;
-  return createPlan({ ...defaults, ...given }, createOutput(true));
+  return createPlan({ ...defaults, ...given }, loadWorkloadModules, createOutput(true));
 }
 
 /** Returns a store on which every operation succeeds when `wait` resolves. */
@@ -34,7 +35,7 @@ export async function sessionOf(
     { ...side, store, close: async () => {} },
     1,
     signal,
-    judgePhase,
+    phaseJudge,
   );
 }
 

@@ -17,11 +17,11 @@ import {
   scrambledZipfian,
   sequential,
   uniform,
-  ZIPFIAN_CONSTANT,
   ZipfianGenerator,
   zeta,
 } from '../../../lib/benchmarking/engine/workload/generators.ts';
 import { parseProperties } from '../../../lib/benchmarking/engine/workload/properties.ts';
+import { ZIPFIAN_CONSTANT } from '../../../lib/benchmarking/engine/workload/settings.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -11,9 +11,10 @@ import { resultTableOf } from '../../../lib/benchmarking/engine/report/side-resu
 import { Session } from '../../../lib/benchmarking/engine/run/session.ts';
 import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
 import { runSlo } from '../../../lib/benchmarking/engine/slo/run-slo.ts';
-import { type BenchStore, StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
+import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
+import { StoreError } from '../../../lib/benchmarking/engine/targets/store-error.ts';
 import { invalidityOf } from '../../../lib/benchmarking/engine/validity.ts';
-import { judgePhase } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { storeOf as emptyStoreOf, planOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
@@ -66,7 +67,7 @@ async function answerFor(
         { ...target, close: async () => {} },
         1,
         new AbortController().signal,
-        judgePhase,
+        phaseJudge,
       ),
     );
   }

@@ -4,9 +4,11 @@ import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.
 import { compareSessions } from '../../../lib/benchmarking/engine/comparison/comparison.ts';
 import type { PhaseReport } from '../../../lib/benchmarking/engine/run/measurement.ts';
 import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
+import { runStep } from '../../../lib/benchmarking/engine/slo/run-step.ts';
 import { searchRate } from '../../../lib/benchmarking/engine/slo/search.ts';
-import { runStep, type Step } from '../../../lib/benchmarking/engine/slo/step.ts';
-import { type BenchStore, StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
+import type { Step } from '../../../lib/benchmarking/engine/slo/step.ts';
+import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
+import { StoreError } from '../../../lib/benchmarking/engine/targets/store-error.ts';
 import { planOf, runOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
 

@@ -3,7 +3,7 @@ import test from 'ava';
 import { figuresOf } from '../../../lib/benchmarking/engine/comparison/figures.ts';
 import { ClosedLoop } from '../../../lib/benchmarking/engine/run/closed-loop.ts';
 import { Measurement } from '../../../lib/benchmarking/engine/run/measurement.ts';
-import { StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
+import { StoreError } from '../../../lib/benchmarking/engine/targets/store-error.ts';
 import { sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 
 test('a stall in one of 21 short rounds appears in the p99 of a comparison', async (t) => {

@@ -4,7 +4,7 @@ import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.
 import { compareSessions } from '../../../lib/benchmarking/engine/comparison/comparison.ts';
 import { loadNoticesOf } from '../../../lib/benchmarking/engine/report/load-notices.ts';
 import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
-import { runStep } from '../../../lib/benchmarking/engine/slo/step.ts';
+import { runStep } from '../../../lib/benchmarking/engine/slo/run-step.ts';
 import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
 import { Timeline } from '../../../lib/benchmarking/engine/timeline/timeline.ts';
 import { planOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';

@@ -2,16 +2,18 @@
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { complete } from '../../../lib/benchmarking/engine/module/completion.ts';
+import { loadWorkloadModules } from '../../../lib/benchmarking/engine/module/load.ts';
 import { createPlan } from '../../../lib/benchmarking/engine/plan.ts';
 import { createSessions, type Session } from '../../../lib/benchmarking/engine/run/session.ts';
 import { openSqlite } from '../../../lib/benchmarking/engine/targets/sqlite.ts';
-import { type BenchStore, StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
+import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
+import { StoreError } from '../../../lib/benchmarking/engine/targets/store-error.ts';
 import {
   checkLoadedRecords,
   invalidityOf,
   validityNoticesOf,
 } from '../../../lib/benchmarking/engine/validity.ts';
-import { judgePhase } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 async function sessionOf(
@@ -22,12 +24,13 @@ async function sessionOf(
   const property = ['recordcount=40', 'operationcount=100', 'readproportion=0.2'];
   const plan = await createPlan(
     { properties: ['workloada'], property, load: true, durability: 'memory' },
+    loadWorkloadModules,
     createOutput(true),
   );
   const sqlite = openSqlite('memory');
   t.teardown(() => sqlite.close());
   const target = { ...sqlite, isLoaded, store: { ...sqlite.store, ...changes } };
-  return createSessions(plan, [target], 1, new AbortController().signal, judgePhase)[0]!;
+  return createSessions(plan, [target], 1, new AbortController().signal, phaseJudge)[0]!;
 }
 
 const fail = () => Promise.reject(new StoreError('OOM', 'out of memory'));

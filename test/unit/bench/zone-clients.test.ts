@@ -4,7 +4,7 @@ import { locationNoticesOf } from '../../../lib/benchmarking/engine/report/notic
 import { Session } from '../../../lib/benchmarking/engine/run/session.ts';
 import { ringletTarget } from '../../../lib/benchmarking/engine/targets/ringlet.ts';
 import { zoneClients } from '../../../lib/benchmarking/engine/targets/zone-clients.ts';
-import { judgePhase } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { planOf } from '../../helpers/load/bench-session.ts';
 
@@ -28,7 +28,7 @@ test('bench: with three isolated zones, two thirds of the local reads are stale'
   const plan = await planOf({ properties: ['workloada'], records: 1, clients: 1 });
   const replication = { n: 3, r: 1, w: 1, pr: 0, pw: 0, strict: false, local: true };
   const target = ringletTarget(cluster, plan, 'local', { replication });
-  const session = new Session(plan, target, 1, new AbortController().signal, judgePhase);
+  const session = new Session(plan, target, 1, new AbortController().signal, phaseJudge);
   await session.prepare();
   // A read is fresh only in the zone of the latest write.
   const { consistency, errors } = (

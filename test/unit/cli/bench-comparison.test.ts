@@ -4,16 +4,17 @@ import test from 'ava';
 import { ROUND_COUNT } from '../../../lib/benchmarking/engine/comparison/comparison.ts';
 import { runComparison } from '../../../lib/benchmarking/engine/comparison/comparison-run.ts';
 import type { SettingFigures } from '../../../lib/benchmarking/engine/comparison/figures.ts';
+import { loadWorkloadModules } from '../../../lib/benchmarking/engine/module/load.ts';
 import type { BenchPlan } from '../../../lib/benchmarking/engine/plan.ts';
 import { createPlan } from '../../../lib/benchmarking/engine/plan.ts';
 import { createSessions, failureOf } from '../../../lib/benchmarking/engine/run/session.ts';
 import { parseTargets } from '../../../lib/benchmarking/engine/targets/addresses.ts';
-import { parseReply } from '../../../lib/benchmarking/engine/targets/redis-connection.ts';
+import { parseReply } from '../../../lib/benchmarking/engine/targets/redis-reply.ts';
 import { openSqlite } from '../../../lib/benchmarking/engine/targets/sqlite.ts';
-import { StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
+import { StoreError } from '../../../lib/benchmarking/engine/targets/store-error.ts';
 import type { Target } from '../../../lib/benchmarking/engine/targets/target.ts';
 import { WriteBatcher } from '../../../lib/benchmarking/engine/targets/write-batcher.ts';
-import { judgePhase } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 const never = { signal: new AbortController().signal };
@@ -23,6 +24,7 @@ function planOf(workload: string) {
   const property = ['recordcount=5', `operationcount=${2 * ROUND_COUNT}`];
   return createPlan(
     { properties: [workload], property, load: true, durability: 'memory', clients: 1 },
+    loadWorkloadModules,
     createOutput(true),
   );
 }
@@ -33,7 +35,7 @@ async function compareTargets(
   seed: number,
   { signal } = never,
 ) {
-  const sessions = createSessions(plan, targets, seed, signal, judgePhase);
+  const sessions = createSessions(plan, targets, seed, signal, phaseJudge);
   const { json } = await runComparison(plan, sessions, createOutput(true));
   const { comparison, rounds } = json as { comparison: SettingFigures[]; rounds: number };
   return { settings: comparison, roundCount: rounds, failure: failureOf(sessions) };

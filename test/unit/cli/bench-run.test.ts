@@ -6,7 +6,7 @@ import path from 'node:path';
 import test from 'ava';
 import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
 import { noticesOf } from '../../../lib/benchmarking/engine/report/notices.ts';
-import { StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
+import { StoreError } from '../../../lib/benchmarking/engine/targets/store-error.ts';
 import { CoreWorkload } from '../../../lib/benchmarking/engine/workload/core-workload.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { withCluster } from '../../../lib/terminal/with-cluster.ts';

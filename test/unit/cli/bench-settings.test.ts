@@ -22,7 +22,7 @@ import { addClusterOptions } from '../../../lib/terminal/options.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { planOf } from '../../helpers/load/bench-session.ts';
 import '../../helpers/runner/same-cases.ts';
-import { judgePhase } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
 
 const createCommand = () => addClusterOptions(addBenchOptions(new Command().exitOverride()));
 const parseComparison = parseWith.bind(null, createCommand().options);
@@ -149,7 +149,7 @@ test('bench: each side runs with its own settings, and the printed command repea
   const { signal } = new AbortController();
   const terminal = { output: createOutput(true), signal, memoryBudget: given.memoryBudget };
   await withRingletTargets(plan, given, terminal, async (targets) => {
-    t.like(createSessions(plan, targets, 1, signal, judgePhase), [
+    t.like(createSessions(plan, targets, 1, signal, phaseJudge), [
       { clients: 2, plan: { api: 'map', targetPerSecond: 5 } },
       { clients: 64, plan: { api: 'bucket', targetPerSecond: 9 } },
     ]);

@@ -2,9 +2,10 @@
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { InvalidArgumentError } from 'commander';
+import type { Arrivals } from '../../../lib/benchmarking/engine/arguments.ts';
 import { NodeLoad } from '../../../lib/benchmarking/engine/probes/node-load.ts';
-import type { Arrivals } from '../../../lib/benchmarking/engine/run/arrivals.ts';
 import { Measurement } from '../../../lib/benchmarking/engine/run/measurement.ts';
+import { operationsNeeded } from '../../../lib/benchmarking/engine/slo/judge-slo.ts';
 import {
   describeSlo,
   parseSlo,
@@ -13,13 +14,10 @@ import {
 import { notesOf } from '../../../lib/benchmarking/engine/slo/outcome.ts';
 import { PRECISION, STEPS_MAX, searchRate } from '../../../lib/benchmarking/engine/slo/search.ts';
 import { prepareStep } from '../../../lib/benchmarking/engine/slo/step.ts';
-import {
-  type Failure,
-  operationsNeeded,
-  StepRecorder,
-} from '../../../lib/benchmarking/engine/slo/step-recorder.ts';
+import { type Failure, StepRecorder } from '../../../lib/benchmarking/engine/slo/step-recorder.ts';
 import { planOf } from '../../helpers/load/bench-session.ts';
 import '../../helpers/runner/same-cases.ts';
+import { judgeSlo } from '../../../lib/benchmarking/engine/slo/judge-slo.ts';
 
 test('an SLO accepts several percentiles, units and operators', (t) => {
   t.deepEqual(parseSlo(' P50 <= 250 us,p99.9<.3s', parseSlo('p99<20ms')), [
@@ -139,7 +137,7 @@ function failuresOf(slo: string, model: StepModel): readonly Failure[] {
         event: null,
       }
     : null;
-  return recorder.verdict({ opsPerSecond: 1000, notStarted, fellBehind, late: 0 }).failures;
+  return judgeSlo(recorder, { opsPerSecond: 1000, notStarted, fellBehind, late: 0 }).failures;
 }
 
 test('slow, failed and unstarted operations all count as SLO violations', (t) => {

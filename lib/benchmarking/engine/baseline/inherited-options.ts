@@ -1,7 +1,7 @@
 /** Repeats a baseline's load where the defaults of the options would produce a different one. */
 import type { BenchArguments } from '../arguments.ts';
 import { varies } from '../comparison/compared-settings.ts';
-import { ALL_ZONES, NO_LOCATION } from '../targets/zone-clients.ts';
+import { ALL_ZONES, NO_LOCATION } from '../locations.ts';
 import { type Baseline, isFields } from './file.ts';
 
 /** Adds the baseline's arrivals and placement of clients to options that do not set them. */

@@ -6,8 +6,12 @@
 import type { OperationSummary } from '../../../terminal/latencies.ts';
 import { formatCount } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
-import { summariesOf } from '../results.ts';
-import { type Observations, observationsIn, type PhaseReport } from '../run/measurement.ts';
+import {
+  type Observations,
+  observationsIn,
+  type PhaseReport,
+  summariesOf,
+} from '../run/measurement.ts';
 import { type Side, sideOf } from '../targets/target.ts';
 import { unmodeledDifferenceOf } from './side-checks.ts';
 

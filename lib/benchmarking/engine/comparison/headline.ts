@@ -2,7 +2,7 @@
 import { formatCount, formatMs } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { formatList, formatShare } from '../report/descriptions.ts';
-import { summariesOf } from '../results.ts';
+import { summariesOf } from '../run/measurement.ts';
 import { varies } from './compared-settings.ts';
 import { describeDifference, measureOf, type SettingFigures } from './figures.ts';
 import { unmodeledDifferenceOf } from './side-checks.ts';

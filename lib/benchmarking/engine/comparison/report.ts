@@ -9,7 +9,8 @@ import { formatList, operationLabel } from '../report/descriptions.ts';
 import { describeBacklogs } from '../report/load-notices.ts';
 import { drawTables, type ReportTable } from '../report/page.ts';
 import { columnsOf, warningsOf } from '../report/side-result.ts';
-import { type ModeReport, summariesOf } from '../results.ts';
+import type { ModeReport } from '../results.ts';
+import { summariesOf } from '../run/measurement.ts';
 import type { Session } from '../run/session.ts';
 import {
   type Difference,

@@ -1,8 +1,8 @@
 /** Checks that the sides of a comparison can be measured alike, and would do what their labels say. */
 import { InputError } from '../../../terminal/exit.ts';
 import type { BenchArguments, ComparedSetting } from '../arguments.ts';
+import { ALL_ZONES, NO_LOCATION } from '../locations.ts';
 import { type BenchPlan, quorumsOf } from '../plan.ts';
-import { ALL_ZONES, NO_LOCATION } from '../targets/zone-clients.ts';
 import { settingText, sideArguments, varies } from './compared-settings.ts';
 
 type Rule = readonly [isViolated: boolean | undefined, message: string];

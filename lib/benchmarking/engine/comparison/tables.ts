@@ -4,7 +4,7 @@ import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { operationLabel, sharesOf } from '../report/descriptions.ts';
 import type { Cell } from '../report/page.ts';
-import { summariesOf } from '../results.ts';
+import { summariesOf } from '../run/measurement.ts';
 import {
   describeDifference,
   type Measure,

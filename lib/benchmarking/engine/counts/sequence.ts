@@ -19,12 +19,13 @@ import { isRingletError, quote } from '../../../core/errors.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
 import type { BenchArguments } from '../arguments.ts';
 import { settleJobs, trackJobWorkers } from '../module/job-workers.ts';
+import { loadWorkloadModules } from '../module/load.ts';
 import { type BenchPlan, createPlan } from '../plan.ts';
 import { operationLabel, sharesOf } from '../report/descriptions.ts';
 import { failureOf, Session } from '../run/session.ts';
 import type { Task } from '../run/task.ts';
 import { withRingletTargets } from '../targets/ringlet.ts';
-import { judgePhase } from '../verdicts/judge-phase.ts';
+import { phaseJudge } from '../verdicts/judge-phase.ts';
 import { type CountedRun, type CountName, type CountScope, totalsOf } from './counts.ts';
 import { IndirectWork } from './indirect-work.ts';
 
@@ -37,7 +38,7 @@ type Count = <Result>(counts: WorkCounts, work: () => Promise<Result>) => Promis
 export function planSequence(given: BenchArguments, terminal: Terminal): Promise<BenchPlan> {
   if (given.workload !== undefined) trackJobWorkers();
   seedMathRandom(given.seed ?? DEFAULT_SEED, 'import');
-  return createPlan(given, terminal.output, terminal.signal);
+  return createPlan(given, loadWorkloadModules, terminal.output, terminal.signal);
 }
 
 export function countSequence(
@@ -52,7 +53,7 @@ export function countSequence(
   if (hasIndirectWork) enableThreadCounts();
   return runUncounted(() =>
     withRingletTargets(plan, { ...given, seed }, terminal, async ([target]) => {
-      const session = new Session(plan, target!, seed, terminal.signal, judgePhase);
+      const session = new Session(plan, target!, seed, terminal.signal, phaseJudge);
       const indirect = hasIndirectWork ? new IndirectWork(target!.ringlet!, terminal.signal) : null;
       const count: Count = indirect?.count.bind(indirect) ?? countWork;
       const run = await countSession(session, seed, count).catch(async (error: unknown) => {

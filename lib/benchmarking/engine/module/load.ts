@@ -3,6 +3,7 @@ import path from 'node:path';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import type { Cluster } from '../../../index.ts';
 import { asInput, requireExplicitExit } from '../../../terminal/exit.ts';
+import type { BenchPlan, ModuleOutline } from '../plan.ts';
 import { simulation } from '../simulation/current.ts';
 import { definitionOf } from './definition.ts';
 import { type RunningWorkload, type StartOptions, startWorkload } from './running.ts';
@@ -11,13 +12,7 @@ import { Supervisor } from './supervisor.ts';
 
 export type { RunningWorkload };
 
-export interface WorkloadModule {
-  /** The base name of the file, or its relative path if another module has the same base name. */
-  readonly name: string;
-  /** The fraction of the operations that each name gets. The fractions add up to 1. */
-  readonly shares: ReadonlyMap<string, number>;
-  /** The names of its instances. A module without `start` has none. */
-  readonly instances: readonly string[];
+export interface WorkloadModule extends ModuleOutline {
   readonly source: WorkloadSource;
   /** Sets the workload up on a cluster. Each call creates its own state. */
   start(cluster: Cluster, options: StartOptions): Promise<RunningWorkload>;
@@ -42,6 +37,11 @@ export async function loadWorkloadModules(
     modules.set(file, await load(name, new WorkloadSource(file, files.length > 1), signal));
   }
   return modules;
+}
+
+/** Returns the module of a plan that {@link loadWorkloadModules} has supplied with one. */
+export function moduleOf({ module }: BenchPlan): WorkloadModule {
+  return module as WorkloadModule;
 }
 
 async function load(

@@ -1,16 +1,14 @@
 /** Describes the settings of a benchmark, for the terminal, the HTML report and the JSON output. */
 import type { ClusterConfig } from '../../../index.ts';
-import { clusterSettings, nodesText, replicationText } from '../../../terminal/options.ts';
+import { clusterSettings, nodesText } from '../../../terminal/options.ts';
 import { formatCount, plural } from '../../../terminal/output.ts';
 import { zonesText } from '../../../terminal/zones.ts';
 import { settingText, varies } from '../comparison/compared-settings.ts';
-import { arrivalsOf, type BenchPlan, capacityOf, hasCapacity, quorumsOf } from '../plan.ts';
+import { ALL_ZONES, usesAllZones } from '../locations.ts';
+import { arrivalsOf, type BenchPlan, capacityOf, hasCapacity } from '../plan.ts';
 import { simulationModel } from '../simulation/model.ts';
 import { describeSlo } from '../slo/objective.ts';
-import type { Side } from '../targets/target.ts';
-import { ALL_ZONES, usesAllZones } from '../targets/zone-clients.ts';
 import { operationKinds } from '../workload/settings.ts';
-import type { Condition } from './page.ts';
 
 /** The text of a figure that was not measured. */
 export const UNKNOWN = '–';
@@ -179,46 +177,6 @@ export function variesCluster(plan: BenchPlan): boolean {
 /** Returns true if each side needs its own description, because its label does not say enough. */
 export function describesSides(plan: BenchPlan): boolean {
   return plan.others.length > 0 || variesCluster(plan);
-}
-
-/**
- * Returns the rows of the report's "Setup" section.
- * @param own The rows that are specific to the mode.
- */
-export function conditionsOf(
-  plan: BenchPlan,
-  config: ClusterConfig,
-  sides: readonly Side[],
-  own: readonly Condition[],
-): Condition[] {
-  const optional = (name: string, text: string | null): Condition[] =>
-    text === null ? [] : [[name, text]];
-  const cluster: Condition[] = [
-    ...optional(
-      'Replication',
-      varies(plan, 'replication') ? null : replicationText(quorumsOf(plan, config.replication)),
-    ),
-    ['Cluster', describeNodes(plan, config)],
-    ...optional('Zones', describeZones(plan, config)),
-    ['Durability', config.durability],
-  ];
-  return [
-    ['Workload', describeWorkload(plan)],
-    ['Records', describeRecords(plan)],
-    ['Run', describeLength(plan)],
-    ['Clients', describeClients(plan)],
-    ...optional('Model', describeModel(plan)),
-    ...optional('Capacity', describeCapacity(plan)),
-    ...optional('Timeline', describeTimeline(plan)),
-    ...optional('Quorums', describeQuorums(plan, config)),
-    ...own,
-    ...(describesSides(plan) ? sides.map(sideCondition) : cluster),
-  ];
-}
-
-function sideCondition({ label, durability, replicas, method }: Side): Condition {
-  const use = method === undefined ? '' : ` Method: ${method}.`;
-  return [label, `Durability: ${durability}. Replicas: ${replicas}.${use}`];
 }
 
 const LISTED_EVENT_COUNT = 6;

@@ -1,8 +1,7 @@
 /** Says whether a run has measured its store, or something that limited the load on it. */
 import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
-import type { SideRun } from '../results.ts';
 import { NOTABLE_SHARE } from '../run/bottleneck.ts';
-import type { Backlog, Bottleneck } from '../run/measurement.ts';
+import type { Backlog, Bottleneck, SideRun } from '../run/measurement.ts';
 import type { Session } from '../run/session.ts';
 import { simulationModel } from '../simulation/model.ts';
 import type { Notice } from './notices.ts';

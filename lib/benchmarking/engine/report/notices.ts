@@ -5,10 +5,10 @@ import { fileSystemOf } from '../baseline/environment.ts';
 import type { Baseline, Fields } from '../baseline/file.ts';
 import { modelChangesOf } from '../baseline/settings.ts';
 import { unmodeledDifferenceOf } from '../comparison/side-checks.ts';
+import { hasSeveralZones, NO_LOCATION } from '../locations.ts';
 import { type BenchPlan, hasCapacity } from '../plan.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import type { Side, Target } from '../targets/target.ts';
-import { hasSeveralZones, NO_LOCATION } from '../targets/zone-clients.ts';
 
 export interface Notice {
   readonly code:

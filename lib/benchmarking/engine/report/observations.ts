@@ -2,8 +2,7 @@
 import { formatCount, formatMs } from '../../../terminal/output.ts';
 import { type BenchPlan, hasCapacity, hasOwnHost } from '../plan.ts';
 import type { NodeLoadReport } from '../probes/node-load.ts';
-import type { SideRun } from '../results.ts';
-import type { Observations } from '../run/measurement.ts';
+import type { Observations, SideRun } from '../run/measurement.ts';
 import { formatCapacity, formatShare, UNKNOWN } from './descriptions.ts';
 import type { ReportTable, TableSection } from './page.ts';
 import { workSectionsOf } from './work-tables.ts';

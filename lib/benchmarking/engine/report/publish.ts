@@ -24,7 +24,7 @@ import { simulation } from '../simulation/current.ts';
 import { invalidityOf, validityNoticesOf } from '../validity.ts';
 import { answerOf } from './answer.ts';
 import { reproducingCommand } from './command.ts';
-import { conditionsOf } from './descriptions.ts';
+import { conditionsOf } from './conditions.ts';
 import { writeReportFile } from './file.ts';
 import { loadNoticesOf } from './load-notices.ts';
 import {

@@ -1,7 +1,8 @@
 /** The table of a benchmark's answer, which has the main figures and the result of each side. */
 import { formatCount, formatMs } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
-import type { SideResult, SideRun } from '../results.ts';
+import type { SideResult } from '../results.ts';
+import type { SideRun } from '../run/measurement.ts';
 import { formatShare, UNKNOWN } from './descriptions.ts';
 import { formatStaleShare } from './observations.ts';
 import type { Cell, ReportTable } from './page.ts';

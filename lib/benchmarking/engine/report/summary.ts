@@ -6,11 +6,11 @@ import { summaryHead, summaryRow } from '../../../terminal/latencies.ts';
 import { clusterLine } from '../../../terminal/options.ts';
 import { formatCount, formatTable, type Output, plural } from '../../../terminal/output.ts';
 import { varies } from '../comparison/compared-settings.ts';
+import { usesAllZones } from '../locations.ts';
 import { type BenchPlan, hasCapacity, quorumsOf } from '../plan.ts';
-import { summariesOf } from '../results.ts';
 import type { PhaseReport } from '../run/measurement.ts';
+import { summariesOf } from '../run/measurement.ts';
 import type { Side } from '../targets/target.ts';
-import { usesAllZones } from '../targets/zone-clients.ts';
 import {
   describeCapacity,
   describeClients,

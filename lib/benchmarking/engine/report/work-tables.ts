@@ -3,7 +3,7 @@ import type { WorkCounts } from '../../../core/base/work-counts.ts';
 import { formatCount } from '../../../terminal/output.ts';
 import { metricLabels } from '../baseline/metric.ts';
 import type { BenchPlan } from '../plan.ts';
-import { type SideRun, summariesOf } from '../results.ts';
+import { type SideRun, summariesOf } from '../run/measurement.ts';
 import { operationLabel, sharesOf } from './descriptions.ts';
 import type { TableSection } from './page.ts';
 

@@ -7,10 +7,6 @@
 import type { Prng } from '../../../core/base/prng.ts';
 import type { LoadCurve } from './load-curve.ts';
 
-/** Poisson arrivals are random, like those of independent users. Uniform ones are evenly spaced. In bursts, all
- * clients start at the same instant, which provokes races. */
-export type Arrivals = 'poisson' | 'uniform' | 'bursts';
-
 /**
  * How long after the time limit an open loop still starts operations that were due before it. A
  * short delay at the very end therefore does not count as falling behind.

@@ -1,7 +1,8 @@
 /** The record of a measured phase, which the run hands to the verdicts. */
 import type { EventLoopUtilization } from 'node:perf_hooks';
+import type { StepRecorder, Verdict } from '../slo/step-recorder.ts';
 import type { Target } from '../targets/target.ts';
-import type { ClusterSample, Measurement } from './measurement.ts';
+import type { ClusterSample, Measurement, PhaseReport } from './measurement.ts';
 import type { Phase } from './phase-load.ts';
 
 /** The counters of the benchmark's own thread, and of a cluster, at a time of a phase. */
@@ -19,5 +20,9 @@ export interface Evidence {
   readonly samples: readonly LoadSample[];
 }
 
-/** Adds the verdicts on a phase to its measurement. */
-export type Judge = (evidence: Evidence) => void;
+/** The verdicts that a run needs while it continues. Its caller supplies them, because they are a later stage. */
+export interface Judge {
+  /** Adds the verdicts on a phase to its measurement. */
+  phase(evidence: Evidence): void;
+  slo(recorder: StepRecorder, run: PhaseReport, errorShareMax: number | null): Verdict;
+}

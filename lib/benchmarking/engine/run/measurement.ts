@@ -88,6 +88,24 @@ export interface PhaseReport extends OperationSummary, Observations {
   readonly errorsByCode: Record<string, number>;
 }
 
+/** The measured run that stands for one side. */
+export interface SideRun
+  extends Observations,
+    Pick<PhaseReport, 'operations' | 'errors' | 'opsPerSecond' | 'notStarted'> {
+  readonly label: string;
+}
+
+/**
+ * Returns the figures of an operation in a list, which is empty if the operation did not occur. A
+ * user's operation can have the name of an inherited property, such as `constructor`.
+ */
+export function summariesOf<T>(
+  { byOperation }: { readonly byOperation: Readonly<Record<string, T>> },
+  kind: string,
+): T[] {
+  return Object.hasOwn(byOperation, kind) ? [byOperation[kind]!] : [];
+}
+
 /** The counters of a cluster at one time. */
 export interface ClusterSample {
   readonly reads: number;

@@ -4,7 +4,7 @@ import { isRingletError } from '../../../core/errors.ts';
 import { runOperations } from '../../../scenarios/runner.ts';
 import { untilInterrupted } from '../../../terminal/with-cluster.ts';
 import { simulation } from '../simulation/current.ts';
-import { StoreError } from '../targets/store.ts';
+import { StoreError } from '../targets/store-error.ts';
 import { ClosedLoop } from './closed-loop.ts';
 import type { Loop } from './loop.ts';
 import { Measurement } from './measurement.ts';

@@ -7,7 +7,7 @@ import { Prng } from '../../../core/base/prng.ts';
 import { asSentence, messageOf } from '../../../core/errors.ts';
 import { plural } from '../../../terminal/output.ts';
 import { WriteTracker } from '../consistency/write-tracker.ts';
-import type { RunningWorkload } from '../module/load.ts';
+import { moduleOf, type RunningWorkload } from '../module/load.ts';
 import { type BenchPlan, capacityOf, hasOwnHost } from '../plan.ts';
 import { setNodeCapacity } from '../probes/node-load.ts';
 import { Replay } from '../requests/replay.ts';
@@ -89,7 +89,7 @@ export class Session {
   /** All operations after the warm-up, which decide whether the results are valid. */
   measured: Measurement = new Measurement();
   private readonly seed: number;
-  private readonly judge: Judge;
+  readonly judge: Judge;
   private readonly arrivalRandom: Prng | null;
   private readonly replay: Replay | null = null;
   module: RunningWorkload | null = null;
@@ -124,7 +124,7 @@ export class Session {
     const { isLoaded = false } = target;
     const count = plan.workload.insertCount;
     if (ycsb === null) {
-      this.module = await plan.module!.start(target.ringlet!, {
+      this.module = await moduleOf(plan).start(target.ringlet!, {
         seed,
         records: count,
         isLoaded,
@@ -200,7 +200,7 @@ export class Session {
     const measurement = await runPhase(phase, nextTask, signal).finally(() => clearInterval(timer));
     const last = await sample();
     if (ringlet) measurement.recordCluster(samples[0]!.cluster!, last.cluster!, capacityOf(plan));
-    this.judge({ phase, target, measurement, samples: [...samples, last] });
+    this.judge.phase({ phase, target, measurement, samples: [...samples, last] });
     this.measured.merge(measurement);
     return measurement;
   }

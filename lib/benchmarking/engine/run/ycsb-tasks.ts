@@ -2,7 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backoffMs, type JitteredBackoff } from '../../../core/base/backoff.ts';
 import type { WriteTracker } from '../consistency/write-tracker.ts';
-import { type BenchStore, StoreError } from '../targets/store.ts';
+import type { BenchStore } from '../targets/store.ts';
+import { StoreError } from '../targets/store-error.ts';
 import type { CoreWorkload, Operation } from '../workload/core-workload.ts';
 import type { Task, TaskResult } from './task.ts';
 

@@ -6,10 +6,11 @@ import { describeBottleneck } from '../report/load-notices.ts';
 import { WARM_SECONDS_MIN } from '../report/notices.ts';
 import { formatStaleShare } from '../report/observations.ts';
 import type { PhaseReport } from '../run/measurement.ts';
+import { operationsNeeded } from './judge-slo.ts';
 import { latencyNameOf, latencyNamesOf, type Objective } from './objective.ts';
 import { type SearchResult, STEPS_MAX } from './search.ts';
 import type { Step } from './step.ts';
-import { type Failure, operationsNeeded } from './step-recorder.ts';
+import type { Failure } from './step-recorder.ts';
 
 export interface Outcome extends SearchResult {
   readonly objectives: readonly Objective[];

@@ -11,12 +11,13 @@ import { drawLineChart } from '../report/line-chart.ts';
 import { WARM_SECONDS_MIN } from '../report/notices.ts';
 import { drawTables, type TableSection } from '../report/page.ts';
 import { columnsOf } from '../report/side-result.ts';
-import { type ModeReport, type SideResult, summariesOf } from '../results.ts';
+import type { ModeReport, SideResult } from '../results.ts';
+import { summariesOf } from '../run/measurement.ts';
 import { headlineOf } from './headline.ts';
+import { operationsNeeded } from './judge-slo.ts';
 import { describeSlo, latencyNameOf, latencyNamesOf, type Objective } from './objective.ts';
 import { decidingStepOf, missesOf, type Outcome, stepHead, stepRow } from './outcome.ts';
 import type { Step } from './step.ts';
-import { operationsNeeded } from './step-recorder.ts';
 
 /** An outcome with the step that decided it, or with its last step if it is undecided. */
 interface Measured extends Outcome {

@@ -10,11 +10,12 @@ import { jsonOfSides, metricsOf, type Results } from '../results.ts';
 import type { Measurement, PhaseReport } from '../run/measurement.ts';
 import { failureOf, PART_COUNT, type Session } from '../run/session.ts';
 import { expectStoredRecords } from '../timeline/timeline.ts';
+import { operationsNeeded } from './judge-slo.ts';
 import { decidingStepOf, notesOf, type Outcome, stepHead, stepRow } from './outcome.ts';
 import { drawOutcomes, latencySectionOf } from './report.ts';
+import { runStep, settle } from './run-step.ts';
 import { checkRate, type SearchRange, searchRate } from './search.ts';
-import { runStep, type Step, settle } from './step.ts';
-import { operationsNeeded } from './step-recorder.ts';
+import type { Step } from './step.ts';
 
 /** The first step's share of the peak rate. A low start adds light loads to the latency curve. */
 const FIRST_SHARE = 1 / 4;

@@ -1,25 +1,14 @@
-/**
- * Runs the steps of the SLO search. A step is an open-loop run at one rate, with the plan's timeline.
- *
- * Invariant: a step ends only when all of its operations have completed, unless it is interrupted.
- */
-
+/** Judges a step of the SLO search, which is an open-loop run at one rate. */
 import { formatLatency } from '../../../terminal/latencies.ts';
 import { formatCount } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { burstCountOf } from '../run/arrivals.ts';
-import {
-  type Measurement,
-  type Observations,
-  observationsIn,
-  type PhaseReport,
-} from '../run/measurement.ts';
+import { type Observations, observationsIn, type PhaseReport } from '../run/measurement.ts';
 import type { Phase } from '../run/phase-load.ts';
-import { PART_COUNT, type Session } from '../run/session.ts';
+import type { Session } from '../run/session.ts';
 import type { TimelinePhase } from '../timeline/phases.ts';
-import { failuresOf } from '../timeline/results.ts';
-import { Timeline } from '../timeline/timeline.ts';
 import { invalidityOf } from '../validity.ts';
+import { judgeSlo } from './judge-slo.ts';
 import { type Failure, StepRecorder, type Verdict } from './step-recorder.ts';
 
 export interface Step
@@ -36,12 +25,6 @@ export interface Step
   /** A sentence for each check of the timeline that failed, such as the loss check. */
   readonly timelineFailures?: readonly string[];
 }
-
-/** The limit on operations in flight while the store settles. */
-const PROBE_CLIENTS = 1024;
-
-/** The light load that probes for the end of a backlog, and the limit on the number of probes. */
-const PROBE = { targetPerSecond: 200, secondsMax: 0.25, countMax: 40 } as const;
 
 /** A node below this utilization never counts as saturated, however short the step is. */
 const SATURATION_MIN = 0.8;
@@ -73,7 +56,7 @@ export function prepareStep(
       return {
         targetPerSecond: rate,
         missedPhases,
-        ...recorder.verdict(run, plan.errorShareMax, failures),
+        ...judgeSlo(recorder, run, plan.errorShareMax, failures),
         ...{ operations, errors, errorsByCode, notStarted, clients },
         ...observationsIn(run),
         byOperation,
@@ -110,53 +93,4 @@ function hasSaturatedNode(plan: BenchPlan, { nodeLoad, seconds }: PhaseReport): 
 export function failIfInvalid(session: Session, step: Step): Step {
   if (invalidityOf(session) === null) return step;
   return { ...step, passed: false, failures: [...step.failures, 'invalid'] };
-}
-
-/**
- * Runs one step, and resolves to `null` if it is interrupted.
- * @param onMeasured Receives the measurement, which has more detail than the step.
- */
-export async function runStep(
-  session: Session,
-  rate: number,
-  onMeasured?: (measurement: Measurement) => void,
-): Promise<Step | null> {
-  const { plan, signal } = session;
-  if (signal.aborted) return null;
-  const { phase, judge } = prepareStep(session, rate);
-  const timeline = plan.events && new Timeline(session);
-  const measurement = await (timeline ?? session).measure({ ...phase, partCount: PART_COUNT });
-  onMeasured?.(measurement);
-  const step = failIfInvalid(session, judge(measurement.report(), timeline?.phases));
-  const results = await timeline?.finish();
-  if (signal.aborted) return null;
-  return results === undefined ? step : { ...step, timelineFailures: failuresOf(results) };
-}
-
-/**
- * Waits until the store has recovered from an overload. Nodes can still have queued work after the
- * last response, such as requests that timed out and writes to the remaining replicas. The function
- * probes with a light load until its errors and its latency stop falling.
- * @param opsPerSecond A rate that the store has reached. The probes stay well below it.
- */
-export async function settle(
-  session: Session,
-  opsPerSecond = Number.POSITIVE_INFINITY,
-): Promise<void> {
-  const secondsMax = Math.min(PROBE.secondsMax, session.plan.workload.secondsMax! / 4);
-  const phase = {
-    label: 'settle',
-    clients: PROBE_CLIENTS,
-    targetPerSecond: Math.min(PROBE.targetPerSecond, 1 + opsPerSecond / 4),
-    arrivalRandom: null,
-    secondsMax,
-  };
-  let previous: PhaseReport | null = null;
-  for (let count = 0; count < PROBE.countMax && !session.signal.aborted; count++) {
-    const probe = (await session.measure(phase)).report();
-    if (previous !== null && probe.errors >= previous.errors && probe.mean >= previous.mean / 2) {
-      return;
-    }
-    previous = probe;
-  }
 }

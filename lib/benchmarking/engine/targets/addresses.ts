@@ -5,7 +5,7 @@
  */
 import { InputError } from '../../../terminal/exit.ts';
 import type { WorkloadSettings } from '../workload/settings.ts';
-import type { RedisAddress } from './redis-connection.ts';
+import type { RedisAddress } from './redis-url.ts';
 import { parseRedisUrl } from './redis-url.ts';
 
 export type TargetAddress = {

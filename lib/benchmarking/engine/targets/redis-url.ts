@@ -6,7 +6,15 @@
  */
 import { isIPv6 } from 'node:net';
 import { InputError } from '../../../terminal/exit.ts';
-import type { RedisAddress } from './redis-connection.ts';
+
+export interface RedisAddress {
+  readonly host: string;
+  readonly port: number;
+  readonly isTls: boolean;
+  readonly username: string;
+  readonly password: string;
+  readonly database: number;
+}
 
 const PORT_DEFAULT = 6379;
 

@@ -18,6 +18,7 @@ import {
   settingText,
   sideArguments,
 } from '../comparison/compared-settings.ts';
+import { ALL_ZONES, NO_LOCATION } from '../locations.ts';
 import { type BenchPlan, hasOwnHost, quorumsOf } from '../plan.ts';
 import { uncachedOptions } from '../probes/read-cache.ts';
 import { describeNodes, describeZones } from '../report/descriptions.ts';
@@ -25,7 +26,6 @@ import { simulation } from '../simulation/current.ts';
 import { hasCluster, withProtectedCluster } from './data-directory.ts';
 import { storeOf } from './store.ts';
 import type { Target } from './target.ts';
-import { ALL_ZONES, NO_LOCATION } from './zone-clients.ts';
 
 const durabilityTexts: Readonly<Record<Durability, string>> = {
   full: 'fsync before each acknowledgment (full)',

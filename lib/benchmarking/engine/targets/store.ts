@@ -7,12 +7,13 @@
  */
 import { bytes, type Cluster, type ClusterMap, type Replication } from '../../../index.ts';
 import { InputError } from '../../../terminal/exit.ts';
+import { usesAllZones } from '../locations.ts';
 import type { WorkloadStore } from '../workload/store.ts';
-import { usesAllZones, zoneClients } from './zone-clients.ts';
+import { zoneClients } from './zone-clients.ts';
 
 /**
  * A store that a workload runs on. A failed operation rejects with a RingletError or a
- * {@link StoreError}. Any other error is a bug and ends the run.
+ * StoreError. Any other error is a bug and ends the run.
  */
 export interface BenchStore {
   read(key: string): Promise<Uint8Array | undefined>;
@@ -27,20 +28,6 @@ export interface BenchStore {
   scan(startKey: string, limit: number): Promise<number>;
   /** Returns the store through which the next operation runs, if the clients are in several zones. */
   nextClient?(): BenchStore | undefined;
-}
-
-/** A failed operation of a store other than Ringlet. The results count failures by `code`. */
-export class StoreError extends Error {
-  override readonly name = 'StoreError';
-  readonly code: string;
-  /** True if the failure is transient, such as throttling. Only the load phase retries it. */
-  readonly isRetryable: boolean;
-
-  constructor(code: string, message: string, options?: ErrorOptions & { isRetryable?: boolean }) {
-    super(message, options);
-    this.code = code;
-    this.isRetryable = options?.isRetryable ?? false;
-  }
 }
 
 /** The part of the bucket API that a benchmark uses. */

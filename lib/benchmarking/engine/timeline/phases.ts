@@ -7,6 +7,7 @@ import type { Cluster } from '../../../index.ts';
 import { round } from '../../../terminal/output.ts';
 import { type BenchPlan, capacityOf } from '../plan.ts';
 import { NodeLoad } from '../probes/node-load.ts';
+import type { Judge } from '../run/evidence.ts';
 import {
   type ClusterSample,
   Measurement,
@@ -59,12 +60,14 @@ interface OpenPhase {
 export class PhaseRecorder {
   private readonly cluster: Cluster | undefined;
   private readonly plan: BenchPlan;
+  private readonly judge: Judge;
   private readonly phases: OpenPhase[] = [];
   private readonly rebalancings: Promise<Rebalancing>[] = [];
   private hasEnded = false;
   private rebalancingStart: Boundary | null = null;
 
-  constructor(cluster: Cluster | undefined, plan: BenchPlan) {
+  constructor(cluster: Cluster | undefined, plan: BenchPlan, judge: Judge) {
+    this.judge = judge;
     this.cluster = cluster;
     this.plan = plan;
     this.open(this.boundaryAt(0));
@@ -158,7 +161,7 @@ export class PhaseRecorder {
       label: labels.join('; ') || 'start',
       atSeconds: round(start.seconds, 1),
       ...report,
-      ...(step && { slo: step.verdict(report, this.plan.errorShareMax) }),
+      ...(step && { slo: this.judge.slo(step, report, this.plan.errorShareMax) }),
       opsPerSecond: rateOf([...succeeded.values()].reduce((sum, count) => sum + count, 0)),
       byOperation: Object.fromEntries(byOperation),
     };

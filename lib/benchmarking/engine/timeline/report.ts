@@ -17,13 +17,8 @@ import { describeSlo } from '../slo/objective.ts';
 import { missesOf, verdictOf } from '../slo/outcome.ts';
 import type { Step } from '../slo/step.ts';
 import { drawComparedTimelines, drawTimelineChart } from './chart.ts';
-import {
-  failedChecksOf,
-  outcomesOf,
-  seriesHead,
-  seriesRow,
-  type TimelineResults,
-} from './results.ts';
+import { failedChecksOf, outcomesOf } from './checks.ts';
+import { seriesHead, seriesRow, type TimelineResults } from './results.ts';
 
 export interface TimelineSide {
   readonly label: string;

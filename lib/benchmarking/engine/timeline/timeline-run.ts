@@ -7,8 +7,9 @@ import { jsonOfSides, metricsOf, type Results } from '../results.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
 import { notesOnPhases } from '../slo/outcome.ts';
 import { failIfInvalid, prepareStep } from '../slo/step.ts';
+import { failedChecksOf, problemsOf } from './checks.ts';
 import { drawTimelines, outcomesOfSide, phaseTablesOf, type TimelineSide } from './report.ts';
-import { failedChecksOf, problemsOf, seriesHead } from './results.ts';
+import { seriesHead } from './results.ts';
 import { expectStoredRecords, Timeline } from './timeline.ts';
 
 /** The widths of the numeric columns. They are fixed, because rows are printed as they happen. */

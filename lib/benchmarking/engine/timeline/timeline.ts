@@ -13,7 +13,7 @@ import { LoadCurve } from '../run/load-curve.ts';
 import type { Measurement } from '../run/measurement.ts';
 import type { Phase } from '../run/phase-load.ts';
 import type { Session } from '../run/session.ts';
-import { StoreError } from '../targets/store.ts';
+import { StoreError } from '../targets/store-error.ts';
 import { withoutUnusedFaults } from './chaos-events.ts';
 import { Commands } from './commands.ts';
 import type { TimelineEvent } from './events.ts';
@@ -99,7 +99,7 @@ export class Timeline {
     this.series = new Series(durationSeconds, (point) =>
       onRow(seriesRow(point, { events, durationSeconds, isLoadVarying: plan.curve !== null })),
     );
-    this.recorder = new PhaseRecorder(ringlet, plan);
+    this.recorder = new PhaseRecorder(ringlet, plan, session.judge);
   }
 
   /** Runs the workload and the events together, and waits for all commands but `repair`. */

@@ -9,7 +9,7 @@ import {
   type ReceivedReply,
   type SentRequest,
 } from '../simulation/network/framing.ts';
-import type { RedisReply } from '../targets/redis-connection.ts';
+import type { RedisReply } from '../targets/redis-reply.ts';
 import { type Collection, itemKeyOf, type Touch } from './call-keys.ts';
 import { shown } from './value-text.ts';
 

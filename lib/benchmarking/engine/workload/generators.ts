@@ -9,14 +9,12 @@
 import { assert } from '../../../core/base/assert.ts';
 import type { Prng } from '../../../core/base/prng.ts';
 import { fnv64, fnvModulo } from './fnv-hash.ts';
+import { ZIPFIAN_CONSTANT } from './settings.ts';
 
 /** A generator of integers from some distribution. */
 export interface NumberGenerator {
   next(): number;
 }
-
-/** The exponent of YCSB's Zipfian distributions. A larger exponent gives more skew. */
-export const ZIPFIAN_CONSTANT = 0.99;
 
 /**
  * As in YCSB, the scrambled Zipfian generator draws from this many items, and then hashes the

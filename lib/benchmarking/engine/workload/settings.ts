@@ -9,7 +9,6 @@ import { checkOneOf, invalidOption, isInteger, isNumber, show } from '../../../c
 import { findJsonLoss } from '../../../core/base/json-loss.ts';
 import { nearestName, suggestion } from '../../../core/base/suggestion.ts';
 import { RingletError } from '../../../core/errors.ts';
-import { ZIPFIAN_CONSTANT } from './generators.ts';
 import { ignoredProperties } from './ignored-properties.ts';
 import type { Properties } from './properties.ts';
 
@@ -76,6 +75,9 @@ const usedNames = [
   'maxexecutiontime',
 ] as const;
 type UsedName = (typeof usedNames)[number];
+
+/** The exponent of YCSB's Zipfian distributions. A larger exponent gives more skew. */
+export const ZIPFIAN_CONSTANT = 0.99;
 
 /** A field cannot be larger than the default limit of a value. */
 export const FIELD_BYTES_MAX = 8 * 2 ** 20;

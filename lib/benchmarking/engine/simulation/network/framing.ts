@@ -6,7 +6,7 @@
 import { nameOf } from '../../../../testing/serve/redis/commands/command.ts';
 import { type Request, RequestParser } from '../../../../testing/serve/redis/request-parser.ts';
 import type { Origin } from '../../../../virtual-host/node-api/origin.ts';
-import { parseReply, type RedisReply } from '../../targets/redis-connection.ts';
+import { parseReply, type RedisReply } from '../../targets/redis-reply.ts';
 
 export interface HttpMessage {
   /** The first two words: the method and the path of a request, or the version and the status of a response. */
