@@ -5,9 +5,12 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { type BaselineCheck, describeCheck } from '../../lib/benchmarking/engine/baseline/check.ts';
-import { formatShare } from '../../lib/benchmarking/engine/report/descriptions.ts';
+import { formatShare } from '../../lib/benchmarking/engine/plan/descriptions.ts';
 import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
+import {
+  type BaselineCheck,
+  describeCheck,
+} from '../../lib/benchmarking/engine/verdicts/baseline/check.ts';
 import { InputError } from '../../lib/terminal/exit.ts';
 import { formatMs, formatTable } from '../../lib/terminal/output.ts';
 import { positive, runCommand } from '../harness/command.ts';

@@ -2,11 +2,11 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
-import type { BenchPlan } from '../../lib/benchmarking/engine/plan.ts';
-import { uncachedOptions } from '../../lib/benchmarking/engine/probes/read-cache.ts';
+import type { BenchPlan } from '../../lib/benchmarking/engine/plan/plan.ts';
 import { ringletTarget } from '../../lib/benchmarking/engine/targets/ringlet.ts';
 import { openSqlite } from '../../lib/benchmarking/engine/targets/sqlite.ts';
 import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
+import { uncachedOptions } from '../../lib/benchmarking/engine/workloads/probes/read-cache.ts';
 import { Cluster, type ClusterOptions } from '../../lib/index.ts';
 import { findProgram } from '../harness/servers.ts';
 import type { StoreName } from './catalog.ts';

@@ -3,9 +3,13 @@
  * benchmark's implementation.
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
-import type { ComparedSetting, OptionName } from '../benchmarking/engine/arguments.ts';
-import { benchDefaults, parseSeconds, simDefaults } from '../benchmarking/engine/defaults.ts';
-import { parseSlo } from '../benchmarking/engine/slo/objective.ts';
+import type { ComparedSetting, OptionName } from '../benchmarking/engine/options/arguments.ts';
+import {
+  benchDefaults,
+  parseSeconds,
+  simDefaults,
+} from '../benchmarking/engine/options/defaults.ts';
+import { parseSlo } from '../benchmarking/engine/options/objective.ts';
 import { durationSeconds } from '../terminal/duration.ts';
 import { addClusterOptions, addValue, integer } from '../terminal/options.ts';
 import { parseComparison } from './bench-compare.ts';

@@ -7,7 +7,7 @@
 import { type Command, CommanderError, Help, Option } from 'commander';
 import { applyHeapLimit } from '../../workers/system/heap-limit.ts';
 import { packageVersion } from '../../workers/system/version.ts';
-import { simDefaults } from '../benchmarking/engine/defaults.ts';
+import { simDefaults } from '../benchmarking/engine/options/defaults.ts';
 import { experiments } from '../benchmarking/paper/experiments.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
 import { durationMs, durationSeconds } from '../terminal/duration.ts';

@@ -4,8 +4,8 @@
  * (`lib/cli/seed-runner/replay.ts`). With `--workload`, it runs a user's module instead.
  */
 import { availableParallelism } from 'node:os';
-import type { BenchArguments } from '../benchmarking/engine/arguments.ts';
-import { simDefaults } from '../benchmarking/engine/defaults.ts';
+import type { BenchArguments } from '../benchmarking/engine/options/arguments.ts';
+import { simDefaults } from '../benchmarking/engine/options/defaults.ts';
 import { checkReportFile } from '../benchmarking/engine/report/file.ts';
 import { parseChanges, planOf } from '../sim/internal.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
@@ -89,7 +89,7 @@ async function searchModule(given: SimArguments, terminal: Terminal): Promise<Ex
   checkLastSeed(from, seeds);
   if (out !== undefined)
     checkReportFile(out, '# npx ringlet sim ', 'the timeline of an earlier failure');
-  const { readTimeline } = await import('../benchmarking/engine/timeline/events.ts');
+  const { readTimeline } = await import('../benchmarking/engine/plan/events.ts');
   const events = (await readTimeline({ at, ...(timeline !== undefined && { timeline }) })) ?? [];
   const hasRate = events.some(({ rate, atSeconds }) => rate !== undefined && atSeconds === 0);
   const own = workloadOptions.filter(

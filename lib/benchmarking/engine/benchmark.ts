@@ -8,29 +8,29 @@
 import type { ExitStatus } from '../../terminal/exit.ts';
 import type { Output } from '../../terminal/output.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
-import type { BenchArguments } from './arguments.ts';
-import { environmentOf } from './baseline/environment.ts';
-import { checkBaselineTarget, readBaseline } from './baseline/file.ts';
-import { inheritOptions } from './baseline/inherited-options.ts';
-import { allSettingsOf, checkSameSettings } from './baseline/settings.ts';
-import { runComparison } from './comparison/comparison-run.ts';
-import { benchDefaults } from './defaults.ts';
-import { loadWorkloadModules } from './module/load.ts';
-import { type BenchPlan, commandsOf, createPlan } from './plan.ts';
+import { runComparison } from './modes/comparison-run.ts';
+import { runSlo } from './modes/run-slo.ts';
+import { runOnce } from './modes/single-run.ts';
+import { runTimelines } from './modes/timeline-run.ts';
+import type { BenchArguments } from './options/arguments.ts';
+import { benchDefaults } from './options/defaults.ts';
+import { type BenchPlan, commandsOf, createPlan } from './plan/plan.ts';
 import { checkReportFile } from './report/file.ts';
 import { publish, type Setup } from './report/publish.ts';
+import type { Results } from './report/results.ts';
 import { announce } from './report/summary.ts';
-import type { Results } from './results.ts';
 import { createSessions, type Session } from './run/session.ts';
-import { simulation } from './simulation/current.ts';
-import { runOnce } from './single-run.ts';
-import { runSlo } from './slo/run-slo.ts';
+import { withDrawnEvents } from './run/timeline/chaos-events.ts';
+import { checkTimeline } from './run/timeline/validation.ts';
 import { withTargets } from './targets/with-targets.ts';
-import { withDrawnEvents } from './timeline/chaos-events.ts';
-import { runTimelines } from './timeline/timeline-run.ts';
-import { checkTimeline } from './timeline/validation.ts';
-import { checkLoadedRecords } from './validity.ts';
+import { environmentOf } from './verdicts/baseline/environment.ts';
+import { checkBaselineTarget, readBaseline } from './verdicts/baseline/file.ts';
+import { inheritOptions } from './verdicts/baseline/inherited-options.ts';
+import { allSettingsOf, checkSameSettings } from './verdicts/baseline/settings.ts';
 import { phaseJudge } from './verdicts/judge-phase.ts';
+import { checkLoadedRecords } from './verdicts/validity.ts';
+import { loadWorkloadModules } from './workloads/module/load.ts';
+import { simulation } from './workloads/simulation/current.ts';
 
 /** Runs a benchmark whose targets are open, and whose records are not loaded yet. */
 export type Work = (setup: Setup, terminal: Terminal) => Promise<ExitStatus>;
@@ -46,7 +46,7 @@ export async function runBenchmark(
 ): Promise<ExitStatus> {
   if (!given.simulated) return run(given, terminal, work);
   const { seed = benchDefaults.simulatedSeed } = given;
-  const { Simulation } = await import('./simulation/simulation.ts');
+  const { Simulation } = await import('./workloads/simulation/simulation.ts');
   return new Simulation(seed).run(terminal.signal, (signal) =>
     run({ ...given, seed }, { ...terminal, signal }, work),
   );

@@ -25,7 +25,7 @@ import {
   type Ring,
   type RingChange,
 } from '../../sim/internal.ts';
-import { ZipfianGenerator } from '../engine/workload/generators.ts';
+import { ZipfianGenerator } from '../engine/workloads/ycsb/generators.ts';
 import { PLAN_MS, planExchange, sumByOwner } from './fig6-balancer.ts';
 import { loadFractionAt } from './measure/day.ts';
 

@@ -1,8 +1,8 @@
 /** The clients of `ringlet tour`, their shopping baskets, and the final check for lost writes. */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { CountedStore, type WorkloadStore } from '../../benchmarking/engine/workload/store.ts';
-import { WriteLedger } from '../../benchmarking/engine/workload/write-ledger.ts';
+import { CountedStore, type WorkloadStore } from '../../benchmarking/engine/workloads/store.ts';
+import { WriteLedger } from '../../benchmarking/engine/workloads/write-ledger.ts';
 import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import { inParallel } from '../../core/base/parallel.ts';

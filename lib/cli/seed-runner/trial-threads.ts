@@ -5,7 +5,7 @@
  * Invariant: a thread runs one trial at a time, and the number of threads is that of the concurrent callers.
  */
 import { Piscina } from 'piscina';
-import type { BenchArguments } from '../../benchmarking/engine/arguments.ts';
+import type { BenchArguments } from '../../benchmarking/engine/options/arguments.ts';
 import type { TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
 import { messageOf } from '../../core/errors.ts';
 import { InputError } from '../../terminal/exit.ts';

@@ -1,6 +1,6 @@
 /** Reports the failure that `ringlet sim --workload` has found: its story, its timeline, and the ways to repeat it. */
-import type { BenchArguments } from '../../benchmarking/engine/arguments.ts';
-import { settingText } from '../../benchmarking/engine/comparison/compared-settings.ts';
+import type { BenchArguments } from '../../benchmarking/engine/options/arguments.ts';
+import { settingText } from '../../benchmarking/engine/options/compared-settings.ts';
 import { givenZoneFlags, quoteWord } from '../../benchmarking/engine/report/command.ts';
 import { hungPartOf, type Problem } from '../../benchmarking/engine/trial/same-failure.ts';
 import type { TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';

@@ -1,7 +1,7 @@
 /** Mutants of the rules by which a benchmark judges a load, and compares the work of an operation with its baseline. */
 import type { Mutant } from '../mutant.ts';
 
-const work = 'lib/benchmarking/engine/baseline/work.ts';
+const work = 'lib/benchmarking/engine/verdicts/baseline/work.ts';
 const file = 'test/unit/bench/baseline-check.test.ts';
 const run = 'lib/benchmarking/engine/run';
 const verdicts = 'lib/benchmarking/engine/verdicts';
@@ -101,7 +101,7 @@ export const benchmarkMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/benchmarking/engine/limits.ts',
+        file: 'lib/benchmarking/engine/verdicts/limits.ts',
         replace: 'errors + late + notStarted',
         by: 'errors',
       },
@@ -127,7 +127,7 @@ export const benchmarkMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/benchmarking/engine/timeline/phases.ts',
+        file: 'lib/benchmarking/engine/run/timeline/phases.ts',
         replace: ' - sample.latencyMs / 1000',
         by: '',
       },

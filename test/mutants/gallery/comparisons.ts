@@ -10,7 +10,7 @@ export const comparisonMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: `${engine}/module/supervisor.ts`,
+        file: `${engine}/workloads/module/supervisor.ts`,
         replace: 'source.hasFrameIn(error)',
         by: 'source === latest.source',
       },
@@ -21,7 +21,9 @@ export const comparisonMutants: readonly Mutant[] = [
     id: 'sampling-error-fails-check',
     bug: 'a simulated baseline check fails an edit that only changes which keys are drawn',
     checkers: ['test'],
-    changes: [{ file: `${engine}/baseline/verdict.ts`, replace: 'slack, noise)', by: 'slack)' }],
+    changes: [
+      { file: `${engine}/verdicts/baseline/verdict.ts`, replace: 'slack, noise)', by: 'slack)' },
+    ],
     test: { file: 'test/cli/bench-simulated.test.ts', title: 'only draws other keys' },
   },
 ];

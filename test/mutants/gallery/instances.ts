@@ -16,7 +16,7 @@ export const instanceMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: `${engine}/simulation/instance-process.ts`,
+        file: `${engine}/workloads/simulation/instance-process.ts`,
         replace: 'result.finally(onResult)',
         by: 'result.finally(() => void onResult())',
       },
@@ -29,7 +29,7 @@ export const instanceMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: `${engine}/module/source.ts`,
+        file: `${engine}/workloads/module/source.ts`,
         replace: 'const query = newQuery();',
         by: "const query = '?load=0';",
       },
@@ -42,7 +42,7 @@ export const instanceMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: `${engine}/simulation/outside-world.ts`,
+        file: `${engine}/workloads/simulation/outside-world.ts`,
         replace: 'loop.scope.run(this.process,',
         by: 'loop.scope.run(caller,',
       },
@@ -68,7 +68,7 @@ export const instanceMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: `${engine}/module/source.ts`,
+        file: `${engine}/workloads/module/source.ts`,
         replace: 'forgetCopies([...this.packageUrls]',
         by: 'forgetCopies([]',
       },
@@ -81,7 +81,7 @@ export const instanceMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: `${engine}/module/supervisor.ts`,
+        file: `${engine}/workloads/module/supervisor.ts`,
         replace: 'this.excusesHang?.(limitMs)',
         by: 'false',
       },
@@ -120,14 +120,14 @@ export const instanceMutants: readonly Mutant[] = [
     'fault-error-is-a-bug',
     'a connection that chaos has broken fails the seed',
     'the errors of faults',
-    [`${engine}/module/completion.ts`, 'simulation?.io?.isOfFault(error)', 'false'],
+    [`${engine}/workloads/module/completion.ts`, 'simulation?.io?.isOfFault(error)', 'false'],
   ),
   inServices(
     'kill-drops-write-of-shared-client',
     'a kill drops a write on the socket of another process',
     'keeps its replies in order',
     [
-      `${engine}/simulation/network/request-tap.ts`,
+      `${engine}/workloads/simulation/network/request-tap.ts`,
       'running === process ? running : undefined',
       'running',
     ],
@@ -142,13 +142,13 @@ export const instanceMutants: readonly Mutant[] = [
     'instances-share-required-module',
     'all instances get one copy of a required ES module',
     'modules in any format',
-    [`${engine}/module/source.ts`, 'if (isEs) requireCopy(ownUrl);'],
+    [`${engine}/workloads/module/source.ts`, 'if (isEs) requireCopy(ownUrl);'],
   ),
   inProcesses(
     'search-ignores-recovery',
     'a seed passes although its application never recovers',
     'keeps a rejected promise',
-    [`${engine}/module/running.ts`, 'interrupted.add(name);', ';'],
+    [`${engine}/workloads/module/running.ts`, 'interrupted.add(name);', ';'],
   ),
   inProcesses(
     'story-invents-write',

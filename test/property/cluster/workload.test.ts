@@ -4,11 +4,13 @@
  */
 import test from 'ava';
 import fc from 'fast-check';
+import { parseProperties } from '../../../lib/benchmarking/engine/plan/ycsb/properties.ts';
+import { ZIPFIAN_CONSTANT } from '../../../lib/benchmarking/engine/plan/ycsb/settings.ts';
 import {
   fnv64,
   fnvDecimal,
   fnvModulo,
-} from '../../../lib/benchmarking/engine/workload/fnv-hash.ts';
+} from '../../../lib/benchmarking/engine/workloads/ycsb/fnv-hash.ts';
 import {
   exponential,
   hotspot,
@@ -19,9 +21,7 @@ import {
   uniform,
   ZipfianGenerator,
   zeta,
-} from '../../../lib/benchmarking/engine/workload/generators.ts';
-import { parseProperties } from '../../../lib/benchmarking/engine/workload/properties.ts';
-import { ZIPFIAN_CONSTANT } from '../../../lib/benchmarking/engine/workload/settings.ts';
+} from '../../../lib/benchmarking/engine/workloads/ycsb/generators.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -4,7 +4,7 @@ import { Node } from '../../../actors/node.ts';
 import {
   readCountsOf,
   uncachedOptions,
-} from '../../../lib/benchmarking/engine/probes/read-cache.ts';
+} from '../../../lib/benchmarking/engine/workloads/probes/read-cache.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { Cluster, type ClusterOptions, json } from '../../../lib/index.ts';
 import { requestedKeys } from '../../helpers/cluster/read-traffic.ts';

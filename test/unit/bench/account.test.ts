@@ -1,8 +1,8 @@
 /** The verdict on a rate, for a store of known capacity under a grid of loads. */
 import test from 'ava';
+import { LoadCurve, type RatePoint } from '../../../lib/benchmarking/engine/plan/load-curve.ts';
 import { Account } from '../../../lib/benchmarking/engine/run/account.ts';
 import { Schedule } from '../../../lib/benchmarking/engine/run/arrivals.ts';
-import { LoadCurve, type RatePoint } from '../../../lib/benchmarking/engine/run/load-curve.ts';
 import type { Backlog } from '../../../lib/benchmarking/engine/run/measurement.ts';
 import { backlogsOf } from '../../../lib/benchmarking/engine/verdicts/backlog.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';

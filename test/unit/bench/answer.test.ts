@@ -1,20 +1,20 @@
 /** The sentence, the chart and the results that start a report, for stores with known latencies. */
 import test from 'ava';
-import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
-import type { BaselineCheck } from '../../../lib/benchmarking/engine/baseline/check.ts';
-import { runComparison } from '../../../lib/benchmarking/engine/comparison/comparison-run.ts';
-import { violationsOf } from '../../../lib/benchmarking/engine/limits.ts';
+import { runComparison } from '../../../lib/benchmarking/engine/modes/comparison-run.ts';
+import { runSlo } from '../../../lib/benchmarking/engine/modes/run-slo.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/engine/options/arguments.ts';
+import { parseSlo } from '../../../lib/benchmarking/engine/options/objective.ts';
 import { answerOf } from '../../../lib/benchmarking/engine/report/answer.ts';
 import { curvesOf } from '../../../lib/benchmarking/engine/report/curve.ts';
 import type { Cell } from '../../../lib/benchmarking/engine/report/page.ts';
 import { resultTableOf } from '../../../lib/benchmarking/engine/report/side-result.ts';
 import { Session } from '../../../lib/benchmarking/engine/run/session.ts';
-import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
-import { runSlo } from '../../../lib/benchmarking/engine/slo/run-slo.ts';
 import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
-import { StoreError } from '../../../lib/benchmarking/engine/targets/store-error.ts';
-import { invalidityOf } from '../../../lib/benchmarking/engine/validity.ts';
+import type { BaselineCheck } from '../../../lib/benchmarking/engine/verdicts/baseline/check.ts';
 import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { violationsOf } from '../../../lib/benchmarking/engine/verdicts/limits.ts';
+import { invalidityOf } from '../../../lib/benchmarking/engine/verdicts/validity.ts';
+import { StoreError } from '../../../lib/benchmarking/engine/workloads/store-error.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { storeOf as emptyStoreOf, planOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';

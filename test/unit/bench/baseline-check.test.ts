@@ -1,13 +1,13 @@
 /** A baseline check fails for a slowdown, but not for noise. */
 import test from 'ava';
-import { drawCheck } from '../../../lib/benchmarking/engine/baseline/chart.ts';
+import { drawCheck } from '../../../lib/benchmarking/engine/report/baseline-chart.ts';
+import { type Metric, stallMetricsOf } from '../../../lib/benchmarking/engine/run/metric.ts';
 import {
   baselineWarningOf,
   compareWithBaseline,
   describeCheck,
-} from '../../../lib/benchmarking/engine/baseline/check.ts';
-import { environmentOf } from '../../../lib/benchmarking/engine/baseline/environment.ts';
-import { type Metric, stallMetricsOf } from '../../../lib/benchmarking/engine/baseline/metric.ts';
+} from '../../../lib/benchmarking/engine/verdicts/baseline/check.ts';
+import { environmentOf } from '../../../lib/benchmarking/engine/verdicts/baseline/environment.ts';
 
 const steady = [0.9, 0.95, 1, 1, 1, 1, 1, 1, 1.05, 1.1];
 const noisy = [0.4, 0.5, 0.6, 1, 1, 1, 1, 1.4, 1.5, 1.6];

@@ -1,14 +1,14 @@
 /** Calibrates the benchmark engine in virtual time, against targets whose figures are known. */
 import test, { type ExecutionContext } from 'ava';
-import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
-import { compareSessions } from '../../../lib/benchmarking/engine/comparison/comparison.ts';
+import { compareSessions } from '../../../lib/benchmarking/engine/modes/comparison.ts';
+import { runStep } from '../../../lib/benchmarking/engine/modes/run-step.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/engine/options/arguments.ts';
+import { parseSlo } from '../../../lib/benchmarking/engine/options/objective.ts';
 import type { PhaseReport } from '../../../lib/benchmarking/engine/run/measurement.ts';
-import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
-import { runStep } from '../../../lib/benchmarking/engine/slo/run-step.ts';
-import { searchRate } from '../../../lib/benchmarking/engine/slo/search.ts';
-import type { Step } from '../../../lib/benchmarking/engine/slo/step.ts';
 import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
-import { StoreError } from '../../../lib/benchmarking/engine/targets/store-error.ts';
+import { searchRate } from '../../../lib/benchmarking/engine/verdicts/slo/search.ts';
+import type { Step } from '../../../lib/benchmarking/engine/verdicts/slo/step.ts';
+import { StoreError } from '../../../lib/benchmarking/engine/workloads/store-error.ts';
 import { planOf, runOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
 

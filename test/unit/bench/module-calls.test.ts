@@ -5,8 +5,8 @@ import {
   CallSampler,
   Calls,
   instrumentApi,
-} from '../../../lib/benchmarking/engine/module/calls.ts';
-import { complete } from '../../../lib/benchmarking/engine/module/completion.ts';
+} from '../../../lib/benchmarking/engine/workloads/module/calls.ts';
+import { complete } from '../../../lib/benchmarking/engine/workloads/module/completion.ts';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { Cluster, Counters, json } from '../../../lib/index.ts';
 

@@ -1,12 +1,12 @@
 /** The test of whether a rate is sustained, and the schedules of rates, on stores with a known capacity. */
 import test from 'ava';
-import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
-import { compareSessions } from '../../../lib/benchmarking/engine/comparison/comparison.ts';
+import { compareSessions } from '../../../lib/benchmarking/engine/modes/comparison.ts';
+import { runStep } from '../../../lib/benchmarking/engine/modes/run-step.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/engine/options/arguments.ts';
+import { parseSlo } from '../../../lib/benchmarking/engine/options/objective.ts';
 import { loadNoticesOf } from '../../../lib/benchmarking/engine/report/load-notices.ts';
-import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
-import { runStep } from '../../../lib/benchmarking/engine/slo/run-step.ts';
+import { Timeline } from '../../../lib/benchmarking/engine/run/timeline/timeline.ts';
 import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
-import { Timeline } from '../../../lib/benchmarking/engine/timeline/timeline.ts';
 import { planOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
 

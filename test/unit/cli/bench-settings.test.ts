@@ -2,18 +2,18 @@
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { Command, InvalidArgumentError } from 'commander';
-import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/engine/options/arguments.ts';
 import {
   settingText,
   sideArguments,
-} from '../../../lib/benchmarking/engine/comparison/compared-settings.ts';
-import { checkSides } from '../../../lib/benchmarking/engine/comparison/side-checks.ts';
-import { reproducingCommand } from '../../../lib/benchmarking/engine/report/command.ts';
+} from '../../../lib/benchmarking/engine/options/compared-settings.ts';
 import {
   describeClients,
   describeRecords,
   sharesOf,
-} from '../../../lib/benchmarking/engine/report/descriptions.ts';
+} from '../../../lib/benchmarking/engine/plan/descriptions.ts';
+import { checkSides } from '../../../lib/benchmarking/engine/plan/side-checks.ts';
+import { reproducingCommand } from '../../../lib/benchmarking/engine/report/command.ts';
 import { createSessions } from '../../../lib/benchmarking/engine/run/session.ts';
 import { withRingletTargets } from '../../../lib/benchmarking/engine/targets/ringlet.ts';
 import { parseComparison as parseWith } from '../../../lib/cli/bench-compare.ts';

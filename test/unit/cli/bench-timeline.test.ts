@@ -4,20 +4,17 @@ import os from 'node:os';
 import path from 'node:path';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
+import { defaultDurationOf, readTimeline } from '../../../lib/benchmarking/engine/plan/events.ts';
+import { drawTimelineChart } from '../../../lib/benchmarking/engine/report/timeline/chart.ts';
+import { Series } from '../../../lib/benchmarking/engine/run/timeline/series.ts';
 import {
   FAILED_RANGE_COUNT_MAX,
   RecordHistory,
-} from '../../../lib/benchmarking/engine/consistency/record-history.ts';
+} from '../../../lib/benchmarking/engine/workloads/consistency/record-history.ts';
 import {
   type StoredRecord,
   WriteTracker,
-} from '../../../lib/benchmarking/engine/consistency/write-tracker.ts';
-import { drawTimelineChart } from '../../../lib/benchmarking/engine/timeline/chart.ts';
-import {
-  defaultDurationOf,
-  readTimeline,
-} from '../../../lib/benchmarking/engine/timeline/events.ts';
-import { Series } from '../../../lib/benchmarking/engine/timeline/series.ts';
+} from '../../../lib/benchmarking/engine/workloads/consistency/write-tracker.ts';
 import { delayOf, Player } from '../../../lib/scenarios/player.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -1,10 +1,10 @@
 /** The faults that `chaos` draws, and the moves that shrink a timeline. */
 import test from 'ava';
+import { parseEvent } from '../../../lib/benchmarking/engine/plan/events.ts';
 import {
   ClusterState,
   selectedIdsOf,
-} from '../../../lib/benchmarking/engine/timeline/cluster-state.ts';
-import { parseEvent } from '../../../lib/benchmarking/engine/timeline/events.ts';
+} from '../../../lib/benchmarking/engine/run/timeline/cluster-state.ts';
 import { parseCommand } from '../../../lib/local-cluster/repl/repl.ts';
 import { drawChaos, parseChaos } from '../../../lib/scenarios/chaos.ts';
 import { parseFault } from '../../../lib/scenarios/parse-fault.ts';

@@ -8,8 +8,8 @@ import {
   type Point,
 } from '../../../lib/benchmarking/charts/line-chart.ts';
 import { drawLineChart } from '../../../lib/benchmarking/engine/report/line-chart.ts';
-import { timelineChartOf } from '../../../lib/benchmarking/engine/timeline/chart.ts';
-import type { SeriesPoint } from '../../../lib/benchmarking/engine/timeline/series.ts';
+import { timelineChartOf } from '../../../lib/benchmarking/engine/report/timeline/chart.ts';
+import type { SeriesPoint } from '../../../lib/benchmarking/engine/run/timeline/series.ts';
 
 const panel: Panel = {
   y: { label: 'Latency (ms)', scale: 'logarithmic' },

@@ -2,22 +2,26 @@
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { InvalidArgumentError } from 'commander';
-import type { Arrivals } from '../../../lib/benchmarking/engine/arguments.ts';
-import { NodeLoad } from '../../../lib/benchmarking/engine/probes/node-load.ts';
-import { Measurement } from '../../../lib/benchmarking/engine/run/measurement.ts';
-import { operationsNeeded } from '../../../lib/benchmarking/engine/slo/judge-slo.ts';
+import type { Arrivals } from '../../../lib/benchmarking/engine/options/arguments.ts';
 import {
   describeSlo,
   parseSlo,
   resolveObjectives,
-} from '../../../lib/benchmarking/engine/slo/objective.ts';
-import { notesOf } from '../../../lib/benchmarking/engine/slo/outcome.ts';
-import { PRECISION, STEPS_MAX, searchRate } from '../../../lib/benchmarking/engine/slo/search.ts';
-import { prepareStep } from '../../../lib/benchmarking/engine/slo/step.ts';
-import { type Failure, StepRecorder } from '../../../lib/benchmarking/engine/slo/step-recorder.ts';
+} from '../../../lib/benchmarking/engine/options/objective.ts';
+import { notesOf } from '../../../lib/benchmarking/engine/report/slo/outcome.ts';
+import { Measurement } from '../../../lib/benchmarking/engine/run/measurement.ts';
+import { type Failure, StepRecorder } from '../../../lib/benchmarking/engine/run/step-recorder.ts';
+import { operationsNeeded } from '../../../lib/benchmarking/engine/verdicts/slo/judge-slo.ts';
+import {
+  PRECISION,
+  STEPS_MAX,
+  searchRate,
+} from '../../../lib/benchmarking/engine/verdicts/slo/search.ts';
+import { prepareStep } from '../../../lib/benchmarking/engine/verdicts/slo/step.ts';
+import { NodeLoad } from '../../../lib/benchmarking/engine/workloads/probes/node-load.ts';
 import { planOf } from '../../helpers/load/bench-session.ts';
 import '../../helpers/runner/same-cases.ts';
-import { judgeSlo } from '../../../lib/benchmarking/engine/slo/judge-slo.ts';
+import { judgeSlo } from '../../../lib/benchmarking/engine/verdicts/slo/judge-slo.ts';
 
 test('an SLO accepts several percentiles, units and operators', (t) => {
   t.deepEqual(parseSlo(' P50 <= 250 us,p99.9<.3s', parseSlo('p99<20ms')), [

@@ -1,7 +1,7 @@
 /** The requests of a connection are found wherever its bytes are cut, and no input throws. */
 import test from 'ava';
-import { framingOf } from '../../../lib/benchmarking/engine/simulation/network/framing.ts';
 import { outcomeOf, RequestCalls } from '../../../lib/benchmarking/engine/trial/request-calls.ts';
+import { framingOf } from '../../../lib/benchmarking/engine/workloads/simulation/network/framing.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 
 const post = (target: string, body: string) =>

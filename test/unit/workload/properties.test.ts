@@ -6,13 +6,13 @@ import test from 'ava';
 import {
   parseOverride,
   parseProperties,
-} from '../../../lib/benchmarking/engine/workload/properties.ts';
+} from '../../../lib/benchmarking/engine/plan/ycsb/properties.ts';
 import {
   remarksOf,
   resolveWorkload,
   separateForeign,
-} from '../../../lib/benchmarking/engine/workload/settings.ts';
-import { standardWorkloads } from '../../../lib/benchmarking/engine/workload/standard-workloads.ts';
+} from '../../../lib/benchmarking/engine/plan/ycsb/settings.ts';
+import { standardWorkloads } from '../../../lib/benchmarking/engine/plan/ycsb/standard-workloads.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const texts: [title: string, text: string, expected: [string, string][]][] = [

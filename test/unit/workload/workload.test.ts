@@ -1,14 +1,17 @@
 /** The operations of a workload, and the runner that performs them. */
 import test from 'ava';
 import {
-  CoreWorkload,
-  type Operation,
-} from '../../../lib/benchmarking/engine/workload/core-workload.ts';
-import { RecordValues, recordName } from '../../../lib/benchmarking/engine/workload/records.ts';
-import {
   resolveWorkload,
   type WorkloadSettings,
-} from '../../../lib/benchmarking/engine/workload/settings.ts';
+} from '../../../lib/benchmarking/engine/plan/ycsb/settings.ts';
+import {
+  CoreWorkload,
+  type Operation,
+} from '../../../lib/benchmarking/engine/workloads/ycsb/core-workload.ts';
+import {
+  RecordValues,
+  recordName,
+} from '../../../lib/benchmarking/engine/workloads/ycsb/records.ts';
 import { ByteReader } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { RingletError } from '../../../lib/core/errors.ts';

@@ -1,5 +1,5 @@
 /** Compares the counts of two serial runs. */
-import { compareWork, type WorkChange } from '../baseline/work.ts';
+import { compareWork, type WorkChange } from '../verdicts/baseline/work.ts';
 import { type CountName, type Counts, countNames, rowsOf, type Totals } from './counts.ts';
 
 export interface CountChange {

@@ -9,7 +9,7 @@ import { quote } from '../../../core/errors.ts';
 import { asInput, InputError } from '../../../terminal/exit.ts';
 import { readText } from '../../../terminal/input/text-input.ts';
 import { checkOutputFile, writeOutputFile } from '../../../terminal/output-file.ts';
-import { checkFormat, invalidField, isCount, isFields, jsonOf } from '../baseline/file.ts';
+import { checkFormat, invalidField, isCount, isFields, jsonOf } from '../verdicts/baseline/file.ts';
 import { type CountSettings, type Counts, countNames, type Totals, totalsOf } from './counts.ts';
 
 export const COUNTS_FORMAT = 2;

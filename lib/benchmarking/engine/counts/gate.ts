@@ -6,8 +6,8 @@
 import { quote } from '../../../core/errors.ts';
 import { ExitStatus, InputError } from '../../../terminal/exit.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
-import type { BenchArguments } from '../arguments.ts';
-import { differencesOf } from '../baseline/settings.ts';
+import type { BenchArguments } from '../options/arguments.ts';
+import { differencesOf } from '../verdicts/baseline/settings.ts';
 import { changesOf, instabilitiesOf, isRegression } from './changes.ts';
 import type { CountedRun, CountScope, Counts } from './counts.ts';
 import { readCounts, readReplacedCounts, saveCounts } from './file.ts';

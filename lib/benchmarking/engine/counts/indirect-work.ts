@@ -13,8 +13,8 @@ import {
   type WorkCounts,
 } from '../../../core/base/work-counts.ts';
 import { Cluster } from '../../../index.ts';
-import { apiOf, type Method } from '../module/calls.ts';
-import { settleJobs } from '../module/job-workers.ts';
+import { apiOf, type Method } from '../workloads/module/calls.ts';
+import { settleJobs } from '../workloads/module/job-workers.ts';
 
 const WAIT_MS_MAX = 5000;
 

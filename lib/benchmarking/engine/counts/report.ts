@@ -1,9 +1,9 @@
 /** Describes the result of `ringlet bench --counts` for the terminal. */
 import { quote } from '../../../core/errors.ts';
 import { formatCount, type Output, plural } from '../../../terminal/output.ts';
-import { metricLabels, oneLine, shortList } from '../baseline/metric.ts';
 import { printSection } from '../report/summary.ts';
 import { formatMean } from '../report/work-tables.ts';
+import { metricLabels, oneLine, shortList } from '../run/metric.ts';
 import { type CountChange, isRegression } from './changes.ts';
 import { type CountedRun, type CountName, rowsOf } from './counts.ts';
 

@@ -7,7 +7,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { ExitStatus, InputError } from '../../../terminal/exit.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
-import type { BenchArguments } from '../arguments.ts';
+import type { BenchArguments } from '../options/arguments.ts';
 import type { CountedRun, CountScope } from './counts.ts';
 import { countSequence, planSequence } from './sequence.ts';
 

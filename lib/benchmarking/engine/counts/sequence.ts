@@ -17,15 +17,15 @@ import {
 } from '../../../core/base/work-counts.ts';
 import { isRingletError, quote } from '../../../core/errors.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
-import type { BenchArguments } from '../arguments.ts';
-import { settleJobs, trackJobWorkers } from '../module/job-workers.ts';
-import { loadWorkloadModules } from '../module/load.ts';
-import { type BenchPlan, createPlan } from '../plan.ts';
-import { operationLabel, sharesOf } from '../report/descriptions.ts';
+import type { BenchArguments } from '../options/arguments.ts';
+import { operationLabel, sharesOf } from '../plan/descriptions.ts';
+import { type BenchPlan, createPlan } from '../plan/plan.ts';
 import { failureOf, Session } from '../run/session.ts';
-import type { Task } from '../run/task.ts';
 import { withRingletTargets } from '../targets/ringlet.ts';
 import { phaseJudge } from '../verdicts/judge-phase.ts';
+import { settleJobs, trackJobWorkers } from '../workloads/module/job-workers.ts';
+import { loadWorkloadModules } from '../workloads/module/load.ts';
+import type { Task } from '../workloads/task.ts';
 import { type CountedRun, type CountName, type CountScope, totalsOf } from './counts.ts';
 import { IndirectWork } from './indirect-work.ts';
 

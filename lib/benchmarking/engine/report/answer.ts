@@ -5,15 +5,20 @@
  * Invariant: if the command fails, the sentence says why. An invalid run has no other answer.
  */
 import type { Markup } from '../../charts/markup.ts';
-import { drawCheck } from '../baseline/chart.ts';
-import { type BaselineCheck, describeCheck, hasFailed, isInconclusive } from '../baseline/check.ts';
-import type { Violation } from '../limits.ts';
-import { hasCapacity } from '../plan.ts';
-import type { ModeReport, SideResult } from '../results.ts';
+import { formatList } from '../plan/descriptions.ts';
+import { hasCapacity } from '../plan/plan.ts';
 import type { Session } from '../run/session.ts';
-import { invalidityOf, validityNoticesOf } from '../validity.ts';
-import { formatList } from './descriptions.ts';
-import type { Notice } from './notices.ts';
+import {
+  type BaselineCheck,
+  describeCheck,
+  hasFailed,
+  isInconclusive,
+} from '../verdicts/baseline/check.ts';
+import type { Violation } from '../verdicts/limits.ts';
+import type { Notice } from '../verdicts/notices.ts';
+import { invalidityOf, validityNoticesOf } from '../verdicts/validity.ts';
+import { drawCheck } from './baseline-chart.ts';
+import type { ModeReport, SideResult } from './results.ts';
 
 export interface Answer {
   readonly sentence: string;

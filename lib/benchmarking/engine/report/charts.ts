@@ -15,7 +15,7 @@ import {
   percentileNames,
   percentiles,
   type Spread,
-} from '../comparison/figures.ts';
+} from '../verdicts/comparison-figures.ts';
 
 /** A row of a chart. Its label and note appear above the bar or the markers. */
 interface Row {

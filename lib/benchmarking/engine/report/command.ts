@@ -5,11 +5,11 @@ import { zoneLatencyOf } from '../../../core/config/zone-latency.ts';
 import type { ClusterConfig } from '../../../index.ts';
 import { round } from '../../../terminal/output.ts';
 import { formatZoneLatency, zoneFlags } from '../../../terminal/zones.ts';
-import type { BenchArguments, OptionName } from '../arguments.ts';
-import { settingText, varies } from '../comparison/compared-settings.ts';
-import { arrivalsOf, type BenchPlan } from '../plan.ts';
-import { describeSlo } from '../slo/objective.ts';
-import { eventTextsOf, variesCluster } from './descriptions.ts';
+import type { BenchArguments, OptionName } from '../options/arguments.ts';
+import { settingText, varies } from '../options/compared-settings.ts';
+import { describeSlo } from '../options/objective.ts';
+import { eventTextsOf, variesCluster } from '../plan/descriptions.ts';
+import { arrivalsOf, type BenchPlan } from '../plan/plan.ts';
 
 /**
  * Returns the shell-quoted words of the command. It omits the credentials of servers.

@@ -1,9 +1,7 @@
 /** Lists the settings of a benchmark for the HTML report. */
 import type { ClusterConfig } from '../../../index.ts';
 import { replicationText } from '../../../terminal/options.ts';
-import { varies } from '../comparison/compared-settings.ts';
-import { type BenchPlan, quorumsOf } from '../plan.ts';
-import type { Side } from '../targets/target.ts';
+import { varies } from '../options/compared-settings.ts';
 import {
   describeCapacity,
   describeClients,
@@ -16,7 +14,9 @@ import {
   describeTimeline,
   describeWorkload,
   describeZones,
-} from './descriptions.ts';
+} from '../plan/descriptions.ts';
+import { type BenchPlan, quorumsOf } from '../plan/plan.ts';
+import type { Side } from '../targets/target.ts';
 import type { Condition } from './page.ts';
 
 /**

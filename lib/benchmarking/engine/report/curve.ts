@@ -3,7 +3,7 @@
 import { formatCount, formatMs } from '../../../terminal/output.ts';
 import type { Panel, Point, Series } from '../../charts/line-chart.ts';
 import type { Markup } from '../../charts/markup.ts';
-import { formatList } from './descriptions.ts';
+import { formatList } from '../plan/descriptions.ts';
 import { drawLineChart } from './line-chart.ts';
 
 export interface CurvePoint {

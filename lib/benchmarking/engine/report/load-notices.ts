@@ -1,10 +1,10 @@
 /** Says whether a run has measured its store, or something that limited the load on it. */
 import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
-import { NOTABLE_SHARE } from '../run/bottleneck.ts';
+import { simulationModel } from '../options/simulation-model.ts';
 import type { Backlog, Bottleneck, SideRun } from '../run/measurement.ts';
 import type { Session } from '../run/session.ts';
-import { simulationModel } from '../simulation/model.ts';
-import type { Notice } from './notices.ts';
+import { NOTABLE_SHARE } from '../verdicts/bottleneck.ts';
+import type { Notice } from '../verdicts/notices.ts';
 
 const LISTED_BACKLOG_COUNT = 5;
 

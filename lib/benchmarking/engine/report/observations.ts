@@ -1,9 +1,9 @@
 /** The tables that every mode reports: work, cache hits, stale reads, siblings and the load of the nodes. */
 import { formatCount, formatMs } from '../../../terminal/output.ts';
-import { type BenchPlan, hasCapacity, hasOwnHost } from '../plan.ts';
-import type { NodeLoadReport } from '../probes/node-load.ts';
+import { formatCapacity, formatShare, UNKNOWN } from '../plan/descriptions.ts';
+import { type BenchPlan, hasCapacity, hasOwnHost } from '../plan/plan.ts';
 import type { Observations, SideRun } from '../run/measurement.ts';
-import { formatCapacity, formatShare, UNKNOWN } from './descriptions.ts';
+import type { NodeLoadReport } from '../workloads/probes/node-load.ts';
 import type { ReportTable, TableSection } from './page.ts';
 import { workSectionsOf } from './work-tables.ts';
 

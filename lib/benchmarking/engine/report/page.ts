@@ -9,7 +9,7 @@ import { cpus } from 'node:os';
 import { packageVersion } from '../../../../workers/system/version.ts';
 import { plural } from '../../../terminal/output.ts';
 import { Markup, markup } from '../../charts/markup.ts';
-import { realDate } from '../simulation/current.ts';
+import { realDate } from '../workloads/simulation/current.ts';
 import { reportStyle } from './style.ts';
 
 /** A row of the report's "Setup" section. */

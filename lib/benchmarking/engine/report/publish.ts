@@ -6,36 +6,40 @@ import { basename, resolve } from 'node:path';
 import type { ClusterConfig } from '../../../index.ts';
 import { ExitStatus } from '../../../terminal/exit.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
-import type { BenchArguments } from '../arguments.ts';
-import { baselineWarningOf, compareWithBaseline, describeCheck } from '../baseline/check.ts';
-import type { Environment } from '../baseline/environment.ts';
+import type { BenchArguments } from '../options/arguments.ts';
+import type { BenchPlan } from '../plan/plan.ts';
+import { failureOf, type Session } from '../run/session.ts';
+import {
+  baselineWarningOf,
+  compareWithBaseline,
+  describeCheck,
+} from '../verdicts/baseline/check.ts';
+import type { Environment } from '../verdicts/baseline/environment.ts';
 import {
   type Baseline,
   type Fields,
   metricMembersOf,
   RESULT_FORMAT,
   saveBaseline,
-} from '../baseline/file.ts';
-import { type Violation, violationsOf } from '../limits.ts';
-import type { BenchPlan } from '../plan.ts';
-import type { Results } from '../results.ts';
-import { failureOf, type Session } from '../run/session.ts';
-import { simulation } from '../simulation/current.ts';
-import { invalidityOf, validityNoticesOf } from '../validity.ts';
-import { answerOf } from './answer.ts';
-import { reproducingCommand } from './command.ts';
-import { conditionsOf } from './conditions.ts';
-import { writeReportFile } from './file.ts';
-import { loadNoticesOf } from './load-notices.ts';
+} from '../verdicts/baseline/file.ts';
+import { type Violation, violationsOf } from '../verdicts/limits.ts';
 import {
   capacityNoticesOf,
   locationNoticesOf,
   modelNoticesOf,
   storageNoticesOf,
   workloadNoticesOf,
-} from './notices.ts';
+} from '../verdicts/notices.ts';
+import { invalidityOf, validityNoticesOf } from '../verdicts/validity.ts';
+import { simulation } from '../workloads/simulation/current.ts';
+import { answerOf } from './answer.ts';
+import { reproducingCommand } from './command.ts';
+import { conditionsOf } from './conditions.ts';
+import { writeReportFile } from './file.ts';
+import { loadNoticesOf } from './load-notices.ts';
 import { observationsOf } from './observations.ts';
 import { drawPage, drawTable, drawTables, type TableSection } from './page.ts';
+import type { Results } from './results.ts';
 import { resultTableOf } from './side-result.ts';
 import { printSection } from './summary.ts';
 

@@ -1,11 +1,11 @@
 /** The table of a benchmark's answer, which has the main figures and the result of each side. */
 import { formatCount, formatMs } from '../../../terminal/output.ts';
-import type { BenchPlan } from '../plan.ts';
-import type { SideResult } from '../results.ts';
+import { formatShare, UNKNOWN } from '../plan/descriptions.ts';
+import type { BenchPlan } from '../plan/plan.ts';
 import type { SideRun } from '../run/measurement.ts';
-import { formatShare, UNKNOWN } from './descriptions.ts';
 import { formatStaleShare } from './observations.ts';
 import type { Cell, ReportTable } from './page.ts';
+import type { SideResult } from './results.ts';
 
 /** Returns the usual columns of a side. A latency is `undefined` or 0 if it was not measured. */
 export function columnsOf(

@@ -5,12 +5,8 @@ import { isSimulatedFault } from '../../../scenarios/fault.ts';
 import { summaryHead, summaryRow } from '../../../terminal/latencies.ts';
 import { clusterLine } from '../../../terminal/options.ts';
 import { formatCount, formatTable, type Output, plural } from '../../../terminal/output.ts';
-import { varies } from '../comparison/compared-settings.ts';
-import { usesAllZones } from '../locations.ts';
-import { type BenchPlan, hasCapacity, quorumsOf } from '../plan.ts';
-import type { PhaseReport } from '../run/measurement.ts';
-import { summariesOf } from '../run/measurement.ts';
-import type { Side } from '../targets/target.ts';
+import { varies } from '../options/compared-settings.ts';
+import { usesAllZones } from '../options/locations.ts';
 import {
   describeCapacity,
   describeClients,
@@ -25,7 +21,11 @@ import {
   operationLabel,
   sharesOf,
   variesCluster,
-} from './descriptions.ts';
+} from '../plan/descriptions.ts';
+import { type BenchPlan, hasCapacity, quorumsOf } from '../plan/plan.ts';
+import type { PhaseReport } from '../run/measurement.ts';
+import { summariesOf } from '../run/measurement.ts';
+import type { Side } from '../targets/target.ts';
 import type { Cell, TableSection } from './page.ts';
 
 /**

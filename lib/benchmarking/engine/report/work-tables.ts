@@ -1,10 +1,10 @@
 /** The tables of the work that each type of operation causes. */
 import type { WorkCounts } from '../../../core/base/work-counts.ts';
 import { formatCount } from '../../../terminal/output.ts';
-import { metricLabels } from '../baseline/metric.ts';
-import type { BenchPlan } from '../plan.ts';
+import { operationLabel, sharesOf } from '../plan/descriptions.ts';
+import type { BenchPlan } from '../plan/plan.ts';
 import { type SideRun, summariesOf } from '../run/measurement.ts';
-import { operationLabel, sharesOf } from './descriptions.ts';
+import { metricLabels } from '../run/metric.ts';
 import type { TableSection } from './page.ts';
 
 const labels: Readonly<Record<keyof WorkCounts, string>> = {

@@ -6,8 +6,8 @@
  */
 import type { EventReport } from '../../../scenarios/player.ts';
 import { round } from '../../../terminal/output.ts';
-import type { LoadCurve } from './load-curve.ts';
-import type { Sample } from './task.ts';
+import type { LoadCurve } from '../plan/load-curve.ts';
+import type { Sample } from '../workloads/task.ts';
 
 /**
  * The resolution of the counts. A slot lasts at most `msMax`, unless the load would then need more than `countMax`.

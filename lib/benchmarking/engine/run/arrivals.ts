@@ -5,7 +5,7 @@
  * rate is exactly the target rate.
  */
 import type { Prng } from '../../../core/base/prng.ts';
-import type { LoadCurve } from './load-curve.ts';
+import type { LoadCurve } from '../plan/load-curve.ts';
 
 /**
  * How long after the time limit an open loop still starts operations that were due before it. A

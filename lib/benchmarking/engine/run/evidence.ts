@@ -1,9 +1,9 @@
 /** The record of a measured phase, which the run hands to the verdicts. */
 import type { EventLoopUtilization } from 'node:perf_hooks';
-import type { StepRecorder, Verdict } from '../slo/step-recorder.ts';
 import type { Target } from '../targets/target.ts';
 import type { ClusterSample, Measurement, PhaseReport } from './measurement.ts';
 import type { Phase } from './phase-load.ts';
+import type { StepRecorder, Verdict } from './step-recorder.ts';
 
 /** The counters of the benchmark's own thread, and of a cluster, at a time of a phase. */
 export interface LoadSample {

@@ -1,6 +1,7 @@
 /** A loop describes the load of a phase. All times count from the start of the phase. */
+
+import type { Sample } from '../workloads/task.ts';
 import type { Measurement } from './measurement.ts';
-import type { Sample } from './task.ts';
 
 export interface Loop {
   /** Returns the due time of the next operation. Only an open loop has this method. */

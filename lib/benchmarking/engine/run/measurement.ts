@@ -8,18 +8,18 @@ import { logicalCounters, type WorkCounts } from '../../../core/base/work-counts
 import type { Cluster } from '../../../index.ts';
 import { addCounts, Latencies, type OperationSummary } from '../../../terminal/latencies.ts';
 import { round } from '../../../terminal/output.ts';
-import { type MetricName, percents } from '../baseline/metric.ts';
-import { type ConsistencyReport, ReadCounts } from '../consistency/read-counts.ts';
+import { type ConsistencyReport, ReadCounts } from '../workloads/consistency/read-counts.ts';
 import {
   NodeLoad,
   type NodeLoadReport,
   type NodeSample,
   queuedCountOf,
   sampleNodes,
-} from '../probes/node-load.ts';
-import { readCountsOf } from '../probes/read-cache.ts';
+} from '../workloads/probes/node-load.ts';
+import { readCountsOf } from '../workloads/probes/read-cache.ts';
+import type { Sample } from '../workloads/task.ts';
 import type { Account } from './account.ts';
-import type { Sample } from './task.ts';
+import { type MetricName, percents } from './metric.ts';
 
 /** `clients` is the limit on operations in flight, whether `--clients` or the memory has set it. */
 export type Bottleneck = 'clients' | 'generator' | 'window';

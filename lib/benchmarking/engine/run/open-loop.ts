@@ -1,12 +1,12 @@
 /** An open loop, in which operations start when they are due, whether or not earlier ones have completed. */
 import { round } from '../../../terminal/output.ts';
+import { LoadCurve } from '../plan/load-curve.ts';
+import type { Sample } from '../workloads/task.ts';
 import { Account } from './account.ts';
 import { CATCH_UP_MS, Schedule } from './arrivals.ts';
-import { LoadCurve } from './load-curve.ts';
 import type { Loop } from './loop.ts';
 import type { Measurement } from './measurement.ts';
 import type { Phase } from './phase-load.ts';
-import type { Sample } from './task.ts';
 
 /** An operation that starts later than this has waited for something. */
 const LATE_MS = 2;

@@ -1,8 +1,8 @@
 /** The clocks of the benchmark's load generator, and its pauses for the event loop. */
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { Timing } from '../../../core/base/time.ts';
-import { simulation } from '../simulation/current.ts';
-import { simulationModel } from '../simulation/model.ts';
+import { simulationModel } from '../options/simulation-model.ts';
+import { simulation } from '../workloads/simulation/current.ts';
 
 /** The time by which a Node.js timer can fire late. */
 const TIMER_MS = 2;

@@ -2,8 +2,8 @@
 import type { Prng } from '../../../core/base/prng.ts';
 import type { Timing } from '../../../core/base/time.ts';
 import type { EventReport } from '../../../scenarios/player.ts';
-import type { LoadCurve } from './load-curve.ts';
-import type { Sample } from './task.ts';
+import type { LoadCurve } from '../plan/load-curve.ts';
+import type { Sample } from '../workloads/task.ts';
 
 /** The load of a phase, and its length. */
 export interface Phase {

@@ -2,7 +2,7 @@
 
 import { formatCount, plural } from '../../../terminal/output.ts';
 import { showProgress } from '../../../terminal/progress.ts';
-import { simulation } from '../simulation/current.ts';
+import { simulation } from '../workloads/simulation/current.ts';
 
 /** The numbers of operations that a phase has completed so far. */
 export interface PhaseCounts {

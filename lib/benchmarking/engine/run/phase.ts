@@ -3,8 +3,9 @@ import { addAbortListener } from 'node:events';
 import { isRingletError } from '../../../core/errors.ts';
 import { runOperations } from '../../../scenarios/runner.ts';
 import { untilInterrupted } from '../../../terminal/with-cluster.ts';
-import { simulation } from '../simulation/current.ts';
-import { StoreError } from '../targets/store-error.ts';
+import { simulation } from '../workloads/simulation/current.ts';
+import { StoreError } from '../workloads/store-error.ts';
+import type { Task, TaskResult } from '../workloads/task.ts';
 import { ClosedLoop } from './closed-loop.ts';
 import type { Loop } from './loop.ts';
 import { Measurement } from './measurement.ts';
@@ -12,7 +13,6 @@ import { OpenLoop } from './open-loop.ts';
 import { busyCpuMicros, pacingOf } from './pacing.ts';
 import type { Phase } from './phase-load.ts';
 import { type PhaseCounts, showPhaseProgress } from './phase-progress.ts';
-import type { Task, TaskResult } from './task.ts';
 
 /**
  * The time for which a closed-loop client waits after an error. Without it, operations that fail

@@ -6,7 +6,7 @@
  * counting slows down the thread. The choice of an execution never depends on what that execution does.
  */
 import { countWork, emptyWorkCounts } from '../../../core/base/work-counts.ts';
-import type { Task } from './task.ts';
+import type { Task } from '../workloads/task.ts';
 
 /** This many executions of each operation are always counted, so that a rare one has a sample too. */
 const FIRST_COUNT = 20;

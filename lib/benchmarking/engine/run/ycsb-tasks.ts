@@ -1,11 +1,11 @@
 /** Turns the operations of a YCSB workload or of recorded requests into tasks on a store, and checks each read for staleness. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backoffMs, type JitteredBackoff } from '../../../core/base/backoff.ts';
-import type { WriteTracker } from '../consistency/write-tracker.ts';
 import type { BenchStore } from '../targets/store.ts';
-import { StoreError } from '../targets/store-error.ts';
-import type { CoreWorkload, Operation } from '../workload/core-workload.ts';
-import type { Task, TaskResult } from './task.ts';
+import type { WriteTracker } from '../workloads/consistency/write-tracker.ts';
+import { StoreError } from '../workloads/store-error.ts';
+import type { Task, TaskResult } from '../workloads/task.ts';
+import type { CoreWorkload, Operation } from '../workloads/ycsb/core-workload.ts';
 
 const LOAD_BACKOFF: JitteredBackoff = { firstMs: 25, maxMs: 2000, jitter: 0.5 };
 

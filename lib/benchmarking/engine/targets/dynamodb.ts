@@ -18,8 +18,8 @@ import {
 } from '../../../embedding/move/api-client.ts';
 import { environmentOptions } from '../../../embedding/move/environment.ts';
 import { InputError } from '../../../terminal/exit.ts';
+import { StoreError } from '../workloads/store-error.ts';
 import { type BenchStore, plainOperations } from './store.ts';
-import { StoreError } from './store-error.ts';
 import type { Target } from './target.ts';
 
 const REQUEST_TIMEOUT_MS = 10_000;

@@ -9,9 +9,9 @@
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { writeReply } from '../../../testing/serve/redis/reply.ts';
-import { parseReply, type RedisReply } from './redis-reply.ts';
-import type { RedisAddress } from './redis-url.ts';
-import { StoreError } from './store-error.ts';
+import type { RedisAddress } from '../plan/redis-url.ts';
+import { parseReply, type RedisReply } from '../workloads/redis-reply.ts';
+import { StoreError } from '../workloads/store-error.ts';
 
 /** How long the server may be silent while a command is waiting for its reply. */
 export const REPLY_TIMEOUT_MS = 10_000;

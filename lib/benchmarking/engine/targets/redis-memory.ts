@@ -6,10 +6,10 @@
  */
 import { messageOf } from '../../../core/errors.ts';
 import { formatCount } from '../../../terminal/output.ts';
-import type { BenchPlan } from '../plan.ts';
+import type { BenchPlan } from '../plan/plan.ts';
+import { StoreError } from '../workloads/store-error.ts';
 import type { RedisConnection } from './redis-connection.ts';
 import { askIfAllowed, infoField, readConfig } from './redis-settings.ts';
-import { StoreError } from './store-error.ts';
 
 /** An allowance for a record's key and its entries in Redis's hash tables and the scan index. */
 const RECORD_OVERHEAD_BYTES = 320;

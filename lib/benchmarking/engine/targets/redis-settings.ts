@@ -1,8 +1,8 @@
 /** Asks a Redis server for its persistence and replicas, which a comparison states with its results. */
 
+import type { RedisReply } from '../workloads/redis-reply.ts';
+import { StoreError } from '../workloads/store-error.ts';
 import type { RedisConnection } from './redis-connection.ts';
-import type { RedisReply } from './redis-reply.ts';
-import { StoreError } from './store-error.ts';
 
 export interface RedisSettings {
   /** When the server makes a write durable, in words. */

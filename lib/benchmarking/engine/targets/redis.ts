@@ -8,12 +8,12 @@ import { randomBytes } from 'node:crypto';
 import { asSentence, messageOf } from '../../../core/errors.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { plural } from '../../../terminal/output.ts';
+import type { RedisAddress } from '../plan/redis-url.ts';
+import { StoreError } from '../workloads/store-error.ts';
 import { REPLY_TIMEOUT_MS, RedisConnection } from './redis-connection.ts';
 import { type RedisLoad, RedisMemory } from './redis-memory.ts';
 import { readRedisSettings } from './redis-settings.ts';
-import type { RedisAddress } from './redis-url.ts';
 import { type BenchStore, plainOperations } from './store.ts';
-import { StoreError } from './store-error.ts';
 import type { Target } from './target.ts';
 import { WriteBatcher } from './write-batcher.ts';
 

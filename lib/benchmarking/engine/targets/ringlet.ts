@@ -11,18 +11,18 @@ import { withMemoryBudget } from '../../../terminal/memory-option.ts';
 import { clusterOptionsOf, replicationText } from '../../../terminal/options.ts';
 import { plural } from '../../../terminal/output.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
-import type { BenchArguments, ComparedSetting } from '../arguments.ts';
+import type { BenchArguments, ComparedSetting } from '../options/arguments.ts';
 import {
   DEFAULT_SETTING,
   namedPartsOf,
   settingText,
   sideArguments,
-} from '../comparison/compared-settings.ts';
-import { ALL_ZONES, NO_LOCATION } from '../locations.ts';
-import { type BenchPlan, hasOwnHost, quorumsOf } from '../plan.ts';
-import { uncachedOptions } from '../probes/read-cache.ts';
-import { describeNodes, describeZones } from '../report/descriptions.ts';
-import { simulation } from '../simulation/current.ts';
+} from '../options/compared-settings.ts';
+import { ALL_ZONES, NO_LOCATION } from '../options/locations.ts';
+import { describeNodes, describeZones } from '../plan/descriptions.ts';
+import { type BenchPlan, hasOwnHost, quorumsOf } from '../plan/plan.ts';
+import { uncachedOptions } from '../workloads/probes/read-cache.ts';
+import { simulation } from '../workloads/simulation/current.ts';
 import { hasCluster, withProtectedCluster } from './data-directory.ts';
 import { storeOf } from './store.ts';
 import type { Target } from './target.ts';

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import Database from 'better-sqlite3';
 import type { Durability } from '../../../index.ts';
 import { asInput } from '../../../terminal/exit.ts';
+import { StoreError } from '../workloads/store-error.ts';
 import type { BenchStore } from './store.ts';
-import { StoreError } from './store-error.ts';
 import type { Target } from './target.ts';
 import { WriteBatcher } from './write-batcher.ts';
 

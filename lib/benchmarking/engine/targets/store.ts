@@ -7,8 +7,8 @@
  */
 import { bytes, type Cluster, type ClusterMap, type Replication } from '../../../index.ts';
 import { InputError } from '../../../terminal/exit.ts';
-import { usesAllZones } from '../locations.ts';
-import type { WorkloadStore } from '../workload/store.ts';
+import { usesAllZones } from '../options/locations.ts';
+import type { WorkloadStore } from '../workloads/store.ts';
 import { zoneClients } from './zone-clients.ts';
 
 /**

@@ -1,6 +1,6 @@
 /** One side of a benchmark comparison: a Ringlet setting, or another store. */
 import type { Cluster, Durability, Replication } from '../../../index.ts';
-import type { BenchPlan } from '../plan.ts';
+import type { BenchPlan } from '../plan/plan.ts';
 import type { BenchStore } from './store.ts';
 
 /** The description of one side of a comparison, as it appears in the results. */

@@ -7,10 +7,10 @@
 import { ExitStatus, errorLine } from '../../../terminal/exit.ts';
 import type { Output } from '../../../terminal/output.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
-import type { BenchArguments } from '../arguments.ts';
-import { checkSides } from '../comparison/side-checks.ts';
-import type { BenchPlan } from '../plan.ts';
-import type { TargetAddress } from './addresses.ts';
+import type { BenchArguments } from '../options/arguments.ts';
+import type { TargetAddress } from '../plan/addresses.ts';
+import type { BenchPlan } from '../plan/plan.ts';
+import { checkSides } from '../plan/side-checks.ts';
 import { openDynamoDb } from './dynamodb.ts';
 import { openRedis } from './redis.ts';
 import { withRingletTargets } from './ringlet.ts';

@@ -9,11 +9,11 @@ import {
   type Calls,
   currentCalls,
   type OperationObserver,
-} from '../module/calls.ts';
-import { ringletErrorIn } from '../module/completion.ts';
-import type { WorkloadSource } from '../module/source.ts';
-import { simulation } from '../simulation/current.ts';
-import type { RequestObserver } from '../simulation/network/framing.ts';
+} from '../workloads/module/calls.ts';
+import { ringletErrorIn } from '../workloads/module/completion.ts';
+import type { WorkloadSource } from '../workloads/module/source.ts';
+import { simulation } from '../workloads/simulation/current.ts';
+import type { RequestObserver } from '../workloads/simulation/network/framing.ts';
 import { type Collection, collectionOf, followKeys, itemKeyOf, type Touched } from './call-keys.ts';
 import { outcomeOf, RequestCalls } from './request-calls.ts';
 import { resultOf, shown } from './value-text.ts';

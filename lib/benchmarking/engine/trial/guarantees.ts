@@ -18,7 +18,7 @@ import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { Cluster } from '../../../index.ts';
 import { collectedExpiryMsOf, environmentOf, observeReads } from '../../../maps/api/internal.ts';
 import { describeKey, ReadChecker, type TimedEvent } from '../../../sim/internal.ts';
-import { hostedClusters } from '../simulation/hosted-clusters.ts';
+import { hostedClusters } from '../workloads/simulation/hosted-clusters.ts';
 
 const EXPECTED_STOP = /^(killed|wiped|removed|has left)$|the simulated disk is full/;
 

@@ -3,13 +3,13 @@ import { shorten } from '../../../core/base/check.ts';
 import { nameOf } from '../../../testing/serve/redis/commands/command.ts';
 import { findCommand } from '../../../testing/serve/redis/commands/command-table.ts';
 import type { Request } from '../../../testing/serve/redis/request-parser.ts';
+import type { RedisReply } from '../workloads/redis-reply.ts';
 import {
   type HttpMessage,
   headerOf,
   type ReceivedReply,
   type SentRequest,
-} from '../simulation/network/framing.ts';
-import type { RedisReply } from '../targets/redis-reply.ts';
+} from '../workloads/simulation/network/framing.ts';
 import { type Collection, itemKeyOf, type Touch } from './call-keys.ts';
 import { shown } from './value-text.ts';
 

@@ -1,8 +1,9 @@
 /** The verdicts on a measured phase: whether its backlog grew, what has limited it, and whether it met the SLO. */
-import { bottleneckOf } from '../run/bottleneck.ts';
+
 import type { Evidence, Judge } from '../run/evidence.ts';
-import { judgeSlo } from '../slo/judge-slo.ts';
 import { backlogsOf } from './backlog.ts';
+import { bottleneckOf } from './bottleneck.ts';
+import { judgeSlo } from './slo/judge-slo.ts';
 
 export const phaseJudge: Judge = { phase: judgePhase, slo: judgeSlo };
 

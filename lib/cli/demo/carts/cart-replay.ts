@@ -16,8 +16,8 @@
  */
 
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import { CountedStore, type WorkloadStore } from '../../../benchmarking/engine/workload/store.ts';
-import { WriteLedger } from '../../../benchmarking/engine/workload/write-ledger.ts';
+import { CountedStore, type WorkloadStore } from '../../../benchmarking/engine/workloads/store.ts';
+import { WriteLedger } from '../../../benchmarking/engine/workloads/write-ledger.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import { hashString } from '../../../core/base/hash.ts';
 import { KeyQueue } from '../../../core/base/key-queue.ts';
