@@ -75,6 +75,10 @@ const fileRules: readonly FileRule[] = [
       ['lib/simulator.ts', "import { openHost } from '../workers/host/open-host.ts';"],
       ['lib/terminal/output.ts', "import { serve } from '../testing/serve/serve.ts';"],
       ['lib/testing/serve/serve.ts', "import { Output } from '../../terminal/output.ts';"],
+      [
+        'lib/benchmarking/engine/run/session.ts',
+        "import { backlogsOf } from '../verdicts/backlog.ts';",
+      ],
       ['lib/new.ts', 'export {};'],
     ],
   },

@@ -3,6 +3,9 @@
  * timeline. A comparison repeats runs on several targets, and an SLO search repeats them at several
  * rates.
  *
+ * The stages are the directories `options`, `plan`, `workloads`, `targets`, `run`, `verdicts` and `report`,
+ * and none of them imports a later one. This file and `modes` connect them.
+ *
  * Invariant: the options, the files and the baseline are checked before any record is loaded.
  */
 import type { ExitStatus } from '../../terminal/exit.ts';
