@@ -1,8 +1,6 @@
 /** The clients of `ringlet tour`, their shopping baskets, and the final check for lost writes. */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { CountedStore, type WorkloadStore } from '../../benchmarking/engine/workloads/store.ts';
-import { WriteLedger } from '../../benchmarking/engine/workloads/write-ledger.ts';
 import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import { inParallel } from '../../core/base/parallel.ts';
@@ -10,6 +8,8 @@ import { Prng } from '../../core/base/prng.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { runOperations } from '../../scenarios/runner.ts';
 import { Latencies } from '../../terminal/latencies.ts';
+import { CountedStore, type WorkloadStore } from './counted-store.ts';
+import { WriteLedger } from './write-ledger.ts';
 
 /** A shopping cart, modeled as a set of numbers. Siblings are merged by set union. */
 export type Basket = ReadonlySet<number>;

@@ -1,6 +1,6 @@
 /** The ledger that finds lost writes. */
 import test from 'ava';
-import { WriteLedger } from '../../../lib/benchmarking/engine/workloads/write-ledger.ts';
+import { WriteLedger } from '../../../lib/cli/demo/write-ledger.ts';
 
 test('the write ledger reports a write as lost if it is not found', (t) => {
   const ledger = new WriteLedger();

@@ -8,7 +8,6 @@
 import { bytes, type Cluster, type ClusterMap, type Replication } from '../../../index.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { usesAllZones } from '../options/locations.ts';
-import type { WorkloadStore } from '../workloads/store.ts';
 import { zoneClients } from './zone-clients.ts';
 
 /**
@@ -31,7 +30,9 @@ export interface BenchStore {
 }
 
 /** The part of the bucket API that a benchmark uses. */
-interface RecordBucket extends WorkloadStore<Uint8Array> {
+interface RecordBucket {
+  get(key: string): Promise<{ readonly siblings: readonly Uint8Array[]; readonly context: string }>;
+  put(key: string, value: Uint8Array, options?: { readonly context: string }): Promise<unknown>;
   delete(key: string): Promise<unknown>;
   entries(range: { readonly gte: string; readonly limit: number }): AsyncIterable<unknown>;
 }

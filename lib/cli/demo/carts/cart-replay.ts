@@ -16,14 +16,14 @@
  */
 
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import { CountedStore, type WorkloadStore } from '../../../benchmarking/engine/workloads/store.ts';
-import { WriteLedger } from '../../../benchmarking/engine/workloads/write-ledger.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import { hashString } from '../../../core/base/hash.ts';
 import { KeyQueue } from '../../../core/base/key-queue.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { isRingletError, messageOf } from '../../../core/errors.ts';
 import { Runner } from '../../../scenarios/runner.ts';
+import { CountedStore, type WorkloadStore } from '../counted-store.ts';
+import { WriteLedger } from '../write-ledger.ts';
 import { type Cart, cartOf, idOf, linesOf } from './cart.ts';
 import type { InvoiceLine } from './invoices.ts';
 

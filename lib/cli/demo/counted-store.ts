@@ -2,7 +2,7 @@
  * The part of the bucket API that workloads use, and a wrapper that counts their requests. Tests
  * substitute an in-memory store.
  */
-import { isRingletError } from '../../../core/errors.ts';
+import { isRingletError } from '../../core/errors.ts';
 
 export interface WorkloadStore<Value> {
   get(key: string): Promise<WorkloadEntry<Value>>;
