@@ -6,7 +6,6 @@ import type { BenchPlan } from '../../lib/benchmarking/engine/plan/plan.ts';
 import { ringletTarget } from '../../lib/benchmarking/engine/targets/ringlet.ts';
 import { openSqlite } from '../../lib/benchmarking/engine/targets/sqlite.ts';
 import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
-import { uncachedOptions } from '../../lib/benchmarking/engine/workloads/probes/read-cache.ts';
 import { Cluster, type ClusterOptions } from '../../lib/index.ts';
 import { findProgram } from '../harness/servers.ts';
 import type { StoreName } from './catalog.ts';
@@ -21,9 +20,9 @@ interface Driver {
 
 export const drivers: Readonly<Record<StoreName, Driver>> = {
   bucket: ringletDriver('bucket'),
-  'bucket-uncached': ringletDriver('bucket', uncachedOptions),
+  'bucket-uncached': ringletDriver('bucket', { readCache: false }),
   map: ringletDriver('map'),
-  'map-uncached': ringletDriver('map', uncachedOptions),
+  'map-uncached': ringletDriver('map', { readCache: false }),
   sqlite: { open: () => openSqlite('full'), version: sqliteVersion },
   redis: {
     open: (plan) => startReplicatedRedis(plan, terminal.signal),

@@ -82,7 +82,7 @@ test.serial(
     for (const { notFound } of JSON.parse(again.stdout).comparison) t.is(notFound, 0);
     const other = await runBriefly([...args, '--compare', '3,2,2 3,1,1', '--no-load']);
     t.is(other.status, 2);
-    t.regex(other.stderr, /--no-load.* 3,2,2/);
+    t.regex(other.stderr, /--no-load expects.* N=3 R=2 W=2/);
   },
 );
 

@@ -2,13 +2,14 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { checkTimes, readTimeline } from '../../lib/benchmarking/engine/plan/events.ts';
+import { readTimeline } from '../../lib/benchmarking/engine/plan/events.ts';
 import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
 import type { TimelineResults } from '../../lib/benchmarking/engine/run/timeline/results.ts';
 import { checkEvents } from '../../lib/benchmarking/engine/run/timeline/validation.ts';
 import { Cluster } from '../../lib/index.ts';
 import { replTargetOf } from '../../lib/local-cluster/repl/cluster-target.ts';
 import { runCommand } from '../helpers/command/command.ts';
+import { planOf } from '../helpers/load/bench-session.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
 async function bench(options: readonly string[], events: readonly string[]) {
@@ -75,8 +76,7 @@ test.serial('a pause of all nodes appears in the p99 of a rate-limited run', asy
 test.serial('bench rejects an invalid fault timeline without changing the cluster', async (t) => {
   await using cluster = await Cluster.open({ nodes: 4, threads: 1, durability: 'memory' });
   const check = async (...at: string[]) => {
-    const events = (await readTimeline({ at }))!;
-    checkTimes(events, 10);
+    const events = (await planOf({ at, duration: 10 })).events!;
     await checkEvents(
       events,
       replTargetOf(cluster, { kind: 'bucket', name: 'usertable' }),

@@ -10,8 +10,9 @@
 import type { StoreSettings } from '../../../workers/internal.ts';
 import { openHost } from '../../../workers/internal.ts';
 import type { ClusterOptions } from '../../index.ts';
+import { round } from '../../terminal/output.ts';
 import { type ExperimentOptions, type ExperimentReport, failedChecks } from './experiment.ts';
-import { cellsOf, type Latency, median, round, summarize } from './measure/distribution.ts';
+import { cellsOf, type Latency, median, summarize } from './measure/distribution.ts';
 import { type DayPart, type DayScale, runDay } from './measure/load-day.ts';
 
 const NODE_COUNT = 5;
@@ -66,8 +67,8 @@ export async function fig5(
   const rows = days.map((day, index) => rowOf(stores[index]!.name, day));
   const [direct, synced, unsynced] = rows.map(({ write }) => write.p999Ms);
   // The paper compares direct writes with buffered writes that respond before the fsync.
-  const ratio = round(direct! / unsynced!);
-  const ratioSynced = round(direct! / synced!);
+  const ratio = round(direct! / unsynced!, 2);
+  const ratioSynced = round(direct! / synced!, 2);
   const [parts] = days;
   return {
     table: [

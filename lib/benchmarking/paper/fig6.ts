@@ -8,6 +8,7 @@
  */
 import type { Steward } from '../../index.ts';
 import { stewardOf } from '../../sim/internal.ts';
+import { round } from '../../terminal/output.ts';
 import {
   type ExperimentOptions,
   type ExperimentReport,
@@ -22,7 +23,6 @@ import {
   NODE_COUNT,
   type Policy,
 } from './fig6-day.ts';
-import { round } from './measure/distribution.ts';
 
 /**
  * A node is imbalanced if its load differs from the mean by more than this fraction of the mean.

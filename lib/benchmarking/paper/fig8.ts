@@ -8,11 +8,11 @@
 
 import { Prng } from '../../core/base/prng.ts';
 import { placePartitions } from '../../sim/internal.ts';
+import { round } from '../../terminal/output.ts';
 import type { Point, Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
-import { round } from './measure/distribution.ts';
 import {
-  drawOwners,
+  dealOut,
   type Partitioning,
   partitionByOwners,
   partitionByTokens,
@@ -48,8 +48,6 @@ const TOKEN_COUNT_MIN = 60_000;
  */
 const TOLERANCE = 0.03;
 
-const weights = new Array<number>(NODE_COUNT).fill(1);
-
 interface Strategy {
   /** The number of the strategy in the paper. */
   readonly strategy: 1 | 2 | 3 | 'ringlet';
@@ -66,21 +64,21 @@ const strategies: readonly Strategy[] = [
   {
     strategy: 1,
     name: 'Strategy 1: T random tokens per node, partition by token value',
-    partition: (tokenCount, seed) => partitionByTokens({ weights, tokenCount, seed }),
+    partition: (tokenCount, seed) => partitionByTokens({ nodeCount: NODE_COUNT, tokenCount, seed }),
     paper: [0.52, 0.61, 0.69, 0.76, 0.82, 0.87, 0.91, 0.93, 0.95, 0.96],
   },
   {
     strategy: 2,
     name: `Strategy 2: T random tokens per node, ${PARTITION_COUNT} equal partitions`,
     partition: (tokenCount, seed) =>
-      partitionEvenly({ weights, tokenCount, partitionCount: PARTITION_COUNT, seed }),
+      partitionEvenly({ nodeCount: NODE_COUNT, tokenCount, partitionCount: PARTITION_COUNT, seed }),
     paper: [0.53, 0.61, 0.7, 0.76, 0.82, 0.85, 0.88, 0.87, 0.85, 0.84],
   },
   {
     strategy: 3,
     name: 'Strategy 3: equal partitions, the same number for each node, at random',
     partition: (partitionCount, seed) =>
-      partitionByOwners(drawOwners(weights, partitionCount, seed)),
+      partitionByOwners(dealOut(NODE_COUNT, partitionCount, new Prng(seed))),
     paper: [0.86, 0.87, 0.9, 0.92, 0.94, 0.96, 0.97, 0.98, 0.98, 0.99],
   },
   {
@@ -89,7 +87,7 @@ const strategies: readonly Strategy[] = [
     partition: (metadata) =>
       partitionByOwners(
         placePartitions({
-          weights,
+          weights: new Array<number>(NODE_COUNT).fill(1),
           partitionCount: 2 ** Math.round(Math.log2(metadata)),
           replicationFactor: REPLICATION_FACTOR,
         }),

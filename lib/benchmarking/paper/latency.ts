@@ -10,6 +10,7 @@
  */
 import { Prng } from '../../core/base/prng.ts';
 import { drawExponential } from '../../sim/internal.ts';
+import { round } from '../../terminal/output.ts';
 import {
   type ExperimentOptions,
   type ExperimentReport,
@@ -17,7 +18,7 @@ import {
   reportProgress,
 } from './experiment.ts';
 import { loadFractionAt } from './measure/day.ts';
-import { cellsOf, type Latency, round, summarize } from './measure/distribution.ts';
+import { cellsOf, type Latency, summarize } from './measure/distribution.ts';
 import {
   type LoadOperation,
   loadOperations,
@@ -185,7 +186,7 @@ export function checkLatencyLimit({ read, write }: LatencyByOperation) {
     /**
      * The limit divided by the measured latency. A value below 1 means that the limit is exceeded.
      */
-    factor: round(LIMIT_MS / p999Ms),
+    factor: round(LIMIT_MS / p999Ms, 2),
     isKept: p999Ms <= LIMIT_MS,
   };
 }
@@ -204,7 +205,7 @@ function columnsOf(operation: LoadOperation): string[] {
 }
 
 function ratioOf({ meanMs, p999Ms }: Latency): number {
-  return round(p999Ms / meanMs);
+  return round(p999Ms / meanMs, 2);
 }
 
 function tableOf(rows: readonly Row[]): string[][] {

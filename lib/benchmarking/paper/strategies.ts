@@ -8,13 +8,12 @@
  *
  * Invariants:
  * 1. Every hash belongs to exactly one partition.
- * 2. Nodes get tokens or partitions in proportion to their weights, rounded down or up.
+ * 2. Nodes get tokens or partitions in equal numbers, rounded down or up.
  * 3. The result depends only on the arguments.
  */
-import { NODE_COUNT_MAX } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
-import { PARTITION_COUNT_MAX, roundShares } from '../../sim/internal.ts';
+import { PARTITION_COUNT_MAX } from '../../sim/internal.ts';
 
 const HASH_COUNT = 2 ** 32;
 
@@ -25,18 +24,14 @@ export interface Partitioning {
    * hash of the previous one.
    */
   readonly ends: Uint32Array;
-  /**
-   * The node that holds each token or partition, in clockwise order. A node is identified by its
-   * index in the list of node weights.
-   */
+  /** The index of the node that holds each token or partition, in clockwise order. */
   readonly nodes: Uint16Array;
   /** For each partition, the index in `nodes` at which its preference list begins. */
   readonly starts: Uint32Array;
 }
 
 interface TokenOptions {
-  /** The weight of each node. Weights are not negative, and at least one is positive. */
-  readonly weights: readonly number[];
+  readonly nodeCount: number;
   /** The total number of tokens of all nodes (S · T), which is at least 1. */
   readonly tokenCount: number;
   /** The seed of all random choices. */
@@ -47,9 +42,9 @@ interface TokenOptions {
  * Implements strategy 1, "T random tokens per node and partition by token value". A partition ends
  * at each token.
  */
-export function partitionByTokens({ weights, tokenCount, seed }: TokenOptions): Partitioning {
+export function partitionByTokens({ nodeCount, tokenCount, seed }: TokenOptions): Partitioning {
   const random = new Prng(seed);
-  const nodes = dealOut(weights, tokenCount, random);
+  const nodes = dealOut(nodeCount, tokenCount, random);
   const ends = new Uint32Array(tokenCount).map(() => random.uint32()).sort();
   return { ends, nodes, starts: indexes(tokenCount) };
 }
@@ -82,17 +77,14 @@ export function partitionByOwners(owners: Uint16Array): Partitioning {
 }
 
 /**
- * Assigns partitions to nodes as in the paper's strategy 3: at random, without keeping adjacent
- * partitions on different nodes.
- * @param weights The weight of each node. At least one must be positive.
- * @param partitionCount Q, from 1 to {@link PARTITION_COUNT_MAX}.
+ * Assigns `count` tokens or partitions to the nodes in equal numbers and in random order. As in the
+ * paper's strategy 3, adjacent partitions can therefore belong to the same node.
  */
-export function drawOwners(
-  weights: readonly number[],
-  partitionCount: number,
-  seed: number,
-): Uint16Array {
-  return dealOut(weights, partitionCount, new Prng(seed));
+export function dealOut(nodeCount: number, count: number, random: Prng): Uint16Array {
+  const nodes = Array.from({ length: count }, (_, index) =>
+    Math.floor((index * nodeCount) / count),
+  );
+  return Uint16Array.from(random.shuffle(nodes));
 }
 
 /**
@@ -131,20 +123,6 @@ export function storedFractions(
     previousEnd = end;
   }
   return hashCounts.map((count) => count / HASH_COUNT);
-}
-
-/**
- * Assigns `count` tokens or partitions to the nodes in proportion to their weights, in random
- * order.
- */
-function dealOut(weights: readonly number[], count: number, random: Prng): Uint16Array {
-  const weightSum = weights.reduce((sum, weight) => sum + weight, 0);
-  assert(weights.length <= NODE_COUNT_MAX && weightSum > 0, 'weights');
-  const shares = weights.map((weight) => (count * weight) / weightSum);
-  const none = weights.map(() => 0);
-  const counts = roundShares(shares, count, none, weights);
-  const nodes = counts.flatMap((own, node) => new Array<number>(own).fill(node));
-  return Uint16Array.from(random.shuffle(nodes));
 }
 
 /**

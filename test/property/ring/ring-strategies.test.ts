@@ -5,7 +5,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import {
-  drawOwners,
+  dealOut,
   nodesOf,
   type Partitioning,
   partitionByOwners,
@@ -15,9 +15,10 @@ import {
 } from '../../../lib/benchmarking/paper/strategies.ts';
 import { placePartitions } from '../../../lib/core/ring/placement.ts';
 import '../../helpers/runner/same-cases.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 
 interface Options {
-  readonly weights: readonly number[];
+  readonly nodeCount: number;
   /** Tokens, or partitions where there are none. */
   readonly size: number;
   readonly partitionCount: number;
@@ -25,22 +26,24 @@ interface Options {
 }
 
 const strategies: Readonly<Record<string, (options: Options) => Partitioning>> = {
-  'strategy 1': ({ weights, size, seed }) => partitionByTokens({ weights, tokenCount: size, seed }),
-  'strategy 2': ({ weights, size, partitionCount, seed }) =>
-    partitionEvenly({ weights, tokenCount: size, partitionCount, seed }),
-  'strategy 3 with random placement': ({ weights, size, seed }) =>
-    partitionByOwners(drawOwners(weights, size, seed)),
-  "strategy 3 with Ringlet's placement": ({ weights, size }) =>
-    partitionByOwners(placePartitions({ weights, partitionCount: size, replicationFactor: 3 })),
+  'strategy 1': ({ nodeCount, size, seed }) =>
+    partitionByTokens({ nodeCount, tokenCount: size, seed }),
+  'strategy 2': ({ nodeCount, size, partitionCount, seed }) =>
+    partitionEvenly({ nodeCount, tokenCount: size, partitionCount, seed }),
+  'strategy 3 with random placement': ({ nodeCount, size, seed }) =>
+    partitionByOwners(dealOut(nodeCount, size, new Prng(seed))),
+  "strategy 3 with Ringlet's placement": ({ nodeCount, size }) =>
+    partitionByOwners(
+      placePartitions({
+        weights: Array(nodeCount).fill(1),
+        partitionCount: size,
+        replicationFactor: 3,
+      }),
+    ),
 };
 
 const options: fc.Arbitrary<Options> = fc.record({
-  weights: fc
-    .array(fc.oneof(fc.constant(1), fc.integer({ min: 0, max: 8 })), {
-      minLength: 1,
-      maxLength: 20,
-    })
-    .filter((weights) => weights.some((weight) => weight > 0)),
+  nodeCount: fc.integer({ min: 1, max: 20 }),
   size: fc.integer({ min: 1, max: 300 }),
   partitionCount: fc.integer({ min: 1, max: 300 }),
   seed: fc.nat(),
@@ -76,7 +79,7 @@ for (const [name, partition] of Object.entries(strategies)) {
     fc.assert(
       fc.property(options, fc.integer({ min: 1, max: 5 }), (given, copyCount) => {
         const partitioning = partition(given);
-        const shares = storedFractions(partitioning, given.weights.length, copyCount);
+        const shares = storedFractions(partitioning, given.nodeCount, copyCount);
         const sum = shares.reduce((total, share) => total + share, 0);
         const nodeCount = new Set(partitioning.nodes).size;
         t.true(Math.abs(sum - Math.min(copyCount, nodeCount)) < 1e-9);
@@ -99,26 +102,23 @@ for (const [name, partition] of Object.entries(strategies)) {
     );
   });
 
-  test(`partitioning ${name}: average ownership is proportional to node weight`, (t) => {
-    // No node has more than a third: the placement of clusters would not give it more than that.
-    const weights = [1, 2, 3, 0, 3, 1];
+  test(`partitioning ${name}: all nodes own equal fractions on average`, (t) => {
+    const nodeCount = 5;
     const ringCount = 400;
-    const sums = weights.map(() => 0);
+    const sums = Array<number>(nodeCount).fill(0);
     for (let seed = 0; seed < ringCount; seed++) {
-      const partitioning = partition({ weights, size: 100, partitionCount: 256, seed });
-      for (const [node, share] of storedFractions(partitioning, weights.length, 1).entries()) {
+      const partitioning = partition({ nodeCount, size: 100, partitionCount: 256, seed });
+      for (const [node, share] of storedFractions(partitioning, nodeCount, 1).entries()) {
         sums[node]! += share / ringCount;
       }
     }
-    for (const [node, weight] of weights.entries()) {
-      t.true(Math.abs(sums[node]! - weight / 10) < 0.01, `node ${node}: ${sums[node]}`);
-    }
+    for (const sum of sums) t.true(Math.abs(sum - 1 / nodeCount) < 0.01, `${sums}`);
   });
 
   test(`partitioning ${name}: the result is deterministic`, (t) => {
     fc.assert(
       fc.property(options, (given) => {
-        t.deepEqual(partition(given), partition({ ...given, weights: [...given.weights] }));
+        t.deepEqual(partition(given), partition({ ...given }));
       }),
     );
   });
@@ -126,9 +126,9 @@ for (const [name, partition] of Object.entries(strategies)) {
 
 test('partitioning strategy 2: a partition belongs to the node of the next token clockwise from its end', (t) => {
   fc.assert(
-    fc.property(options, ({ weights, size, partitionCount, seed }) => {
-      const tokens = partitionByTokens({ weights, tokenCount: size, seed });
-      const even = partitionEvenly({ weights, tokenCount: size, partitionCount, seed });
+    fc.property(options, ({ nodeCount, size, partitionCount, seed }) => {
+      const tokens = partitionByTokens({ nodeCount, tokenCount: size, seed });
+      const even = partitionEvenly({ nodeCount, tokenCount: size, partitionCount, seed });
       for (const [partition, end] of even.ends.entries()) {
         const next = Math.max(
           0,

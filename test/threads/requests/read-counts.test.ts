@@ -1,10 +1,7 @@
 /** Compares the counts of cache hits and the option `readCache` with the messages that nodes receive. */
 import type { ExecutionContext } from 'ava';
 import { Node } from '../../../actors/node.ts';
-import {
-  readCountsOf,
-  uncachedOptions,
-} from '../../../lib/benchmarking/engine/workloads/probes/read-cache.ts';
+import { readCountsOf } from '../../../lib/benchmarking/engine/workloads/probes/read-cache.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { Cluster, type ClusterOptions, json } from '../../../lib/index.ts';
 import { requestedKeys } from '../../helpers/cluster/read-traffic.ts';
@@ -83,7 +80,7 @@ test('read cache statistics exclude the reads within updates and transactions', 
 
 for (const shared of [false, true]) {
   test(`with the read cache off, all reads reach a node and map writes still bypass the coordinator (shared: ${shared})`, async (t) => {
-    const options = { ...uncachedOptions, shared, dataDir: temporaryFolder(t) };
+    const options = { readCache: false, shared, dataDir: temporaryFolder(t) };
     const { cluster, map, reads, received, reachesNode } = await open(t, options);
     received.directPuts = 0;
     await askUntil(
@@ -98,7 +95,7 @@ for (const shared of [false, true]) {
 }
 
 test('without the cache, concurrent updates are atomic and each read counts once', async (t) => {
-  const { cluster, map } = await open(t, { ...uncachedOptions, threads: 2 });
+  const { cluster, map } = await open(t, { readCache: false, threads: 2 });
   const work = async () => {
     for (let round = 0; round < 20; round++) {
       const written = await map.update('total', (total = 0) => total + 1);

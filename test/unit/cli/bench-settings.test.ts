@@ -7,13 +7,13 @@ import {
   settingText,
   sideArguments,
 } from '../../../lib/benchmarking/engine/options/compared-settings.ts';
+import { sharesOf } from '../../../lib/benchmarking/engine/plan/descriptions.ts';
+import { checkSides } from '../../../lib/benchmarking/engine/plan/side-checks.ts';
+import { reproducingCommand } from '../../../lib/benchmarking/engine/report/command.ts';
 import {
   describeClients,
   describeRecords,
-  sharesOf,
-} from '../../../lib/benchmarking/engine/plan/descriptions.ts';
-import { checkSides } from '../../../lib/benchmarking/engine/plan/side-checks.ts';
-import { reproducingCommand } from '../../../lib/benchmarking/engine/report/command.ts';
+} from '../../../lib/benchmarking/engine/report/conditions.ts';
 import { createSessions } from '../../../lib/benchmarking/engine/run/session.ts';
 import { withRingletTargets } from '../../../lib/benchmarking/engine/targets/ringlet.ts';
 import { parseComparison as parseWith } from '../../../lib/cli/bench-compare.ts';

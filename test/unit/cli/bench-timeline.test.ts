@@ -5,7 +5,7 @@ import path from 'node:path';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { defaultDurationOf, readTimeline } from '../../../lib/benchmarking/engine/plan/events.ts';
-import { drawTimelineChart } from '../../../lib/benchmarking/engine/report/timeline/chart.ts';
+import { timelineChartOf } from '../../../lib/benchmarking/engine/report/timeline/chart.ts';
 import { Series } from '../../../lib/benchmarking/engine/run/timeline/series.ts';
 import {
   FAILED_RANGE_COUNT_MAX,
@@ -17,6 +17,7 @@ import {
 } from '../../../lib/benchmarking/engine/workloads/consistency/write-tracker.ts';
 import { delayOf, Player } from '../../../lib/scenarios/player.ts';
 import '../../helpers/runner/same-cases.ts';
+import { drawFigure } from '../../../lib/benchmarking/charts/line-chart.ts';
 
 interface Write {
   readonly number: number;
@@ -215,7 +216,7 @@ test('the chart escapes commands, and can be drawn without any operation', (t) =
   const series = new Series(1, () => {});
   series.finish(1);
   const events = [{ command: 'backup <b>', startedSeconds: 0.5 }];
-  const { text } = drawTimelineChart({ series: series.points, events }, 'Title');
+  const { text } = drawFigure(timelineChartOf({ series: series.points, events }, 'Title'));
   t.true(text.includes('backup &lt;b&gt;'));
   t.notRegex(text, /<b>|NaN|Infinity|undefined/);
 });

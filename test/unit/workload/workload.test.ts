@@ -112,6 +112,10 @@ function drain(next: () => Operation | null): Operation[] {
   return operations;
 }
 
+function runOf(workload: CoreWorkload): Operation[] {
+  return Array.from({ length: workload.settings.operationCount }, () => workload.drawOperation());
+}
+
 test('a load phase inserts each record once', (t) => {
   const workload = new CoreWorkload(settingsOf({ recordcount: '50', insertstart: '20' }), 1);
   const loaded = drain(() => workload.nextLoad());
@@ -121,7 +125,7 @@ test('a load phase inserts each record once', (t) => {
   );
 });
 
-test('YCSB: a run generates exactly operationcount operations, in the configured proportions', (t) => {
+test('YCSB: a run generates operations in the configured proportions', (t) => {
   const settings = settingsOf({
     operationcount: '20000',
     readproportion: '0.5',
@@ -130,8 +134,7 @@ test('YCSB: a run generates exactly operationcount operations, in the configured
     readmodifywriteproportion: '0.2',
   });
   const workload = new CoreWorkload(settings, 7);
-  const operations = drain(() => workload.nextOperation());
-  t.is(operations.length, 20_000);
+  const operations = runOf(workload);
   for (const [kind, share] of Object.entries(settings.proportions)) {
     const count = operations.filter((operation) => operation.kind === kind).length;
     t.true(Math.abs(count / 20_000 - share) < 0.015, `${kind}: ${count}`);
@@ -142,12 +145,7 @@ test('YCSB: scan lengths cover the range from minscanlength to maxscanlength', (
   for (const scanlengthdistribution of ['uniform', 'zipfian']) {
     const range = { minscanlength: '3', maxscanlength: '7', scanlengthdistribution };
     const settings = settingsOf({ scanproportion: '0.5', operationcount: '500', ...range });
-    const operations = drain(
-      (
-        (workload) => () =>
-          workload.nextOperation()
-      )(new CoreWorkload(settings, 2)),
-    );
+    const operations = runOf(new CoreWorkload(settings, 2));
     const scans = operations.filter(({ kind }) => kind === 'SCAN');
     const lengths = new Set(scans.map(({ scanLength }) => scanLength));
     t.deepEqual([...lengths].sort(), [3, 4, 5, 6, 7], scanlengthdistribution);
@@ -168,7 +166,8 @@ test('YCSB: a record is read only after its insert has completed', (t) => {
   const finished = new Set(Array.from({ length: 10 }, (_, index) => index));
   const underWay: Operation[] = [];
   let newestRead = 0;
-  for (let op = workload.nextOperation(); op !== null; op = workload.nextOperation()) {
+  for (let count = 0; count < settings.operationCount; count++) {
+    const op = workload.drawOperation();
     if (op.kind === 'INSERT') underWay.push(op);
     else {
       t.true(finished.has(op.record));
@@ -188,7 +187,7 @@ test('the same seed gives the same operations', (t) => {
   const settings = settingsOf({ requestdistribution: 'zipfian', readproportion: '0.5' });
   const sequence = (seed: number) => {
     const workload = new CoreWorkload(settings, seed);
-    return drain(() => workload.nextOperation()).map((op) => `${op.kind} ${op.key}`);
+    return runOf(workload).map((op) => `${op.kind} ${op.key}`);
   };
   t.deepEqual(sequence(5), sequence(5));
   t.notDeepEqual(sequence(5), sequence(6));
@@ -203,7 +202,7 @@ test('YCSB: key selection terminates even if no insert ever completes', (t) => {
   });
   const workload = new CoreWorkload(settings, 1);
   for (let index = 0; index < 20; index++) {
-    const operation = workload.nextOperation()!;
+    const operation = workload.drawOperation();
     if (operation.kind !== 'INSERT') t.true(operation.record < 2);
   }
   t.pass();

@@ -23,6 +23,7 @@ import { type BenchPlan, createPlan } from '../plan/plan.ts';
 import { failureOf, Session } from '../run/session.ts';
 import { withRingletTargets } from '../targets/ringlet.ts';
 import { phaseJudge } from '../verdicts/judge-phase.ts';
+import { checkLoadedRecords } from '../verdicts/validity.ts';
 import { settleJobs, trackJobWorkers } from '../workloads/module/job-workers.ts';
 import { loadWorkloadModules } from '../workloads/module/load.ts';
 import type { Task } from '../workloads/task.ts';
@@ -73,6 +74,7 @@ async function countSession(
 ): Promise<Omit<CountedRun, 'scope'>> {
   const { plan, target, signal } = session;
   const executions = plan.executions!;
+  await checkLoadedRecords(session);
   const setup = emptyWorkCounts();
   seedMathRandom(seed, 'setup');
   await count(setup, () => session.prepare());

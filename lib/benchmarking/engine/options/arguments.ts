@@ -16,10 +16,10 @@ export interface BenchArguments extends ClusterArguments {
   /** Single properties in the form `name=value`, which override the property files. */
   readonly property: readonly string[];
   /** The duration of the measured run, in seconds. */
-  readonly duration?: number;
+  readonly duration?: number | undefined;
   /** The duration of the warm-up, in seconds. */
-  readonly warmup?: number;
-  readonly records?: number;
+  readonly warmup?: number | undefined;
+  readonly records?: number | undefined;
   readonly api?: 'bucket' | 'map';
   readonly clients?: number;
   readonly target?: number;

@@ -1,4 +1,4 @@
-/** Describes the settings of a benchmark, for the terminal, the HTML report and the JSON output. */
+/** The words and numbers with which later stages describe a plan. */
 import type { ClusterConfig } from '../../../index.ts';
 import { clusterSettings, nodesText } from '../../../terminal/options.ts';
 import { formatCount, plural } from '../../../terminal/output.ts';
@@ -7,7 +7,7 @@ import { settingText, varies } from '../options/compared-settings.ts';
 import { ALL_ZONES, usesAllZones } from '../options/locations.ts';
 import { describeSlo } from '../options/objective.ts';
 import { simulationModel } from '../options/simulation-model.ts';
-import { arrivalsOf, type BenchPlan, capacityOf, hasCapacity } from './plan.ts';
+import { arrivalsOf, type BenchPlan, capacityOf } from './plan.ts';
 import { operationKinds } from './ycsb/settings.ts';
 
 /** The text of a figure that was not measured. */
@@ -24,7 +24,7 @@ export function formatShare(share: number): string {
 }
 
 /** Lists the different values that the sides have, as in `bucket or map`. */
-function anyOf(plan: BenchPlan, textOf: (side: BenchPlan) => string): string {
+export function anyOf(plan: BenchPlan, textOf: (side: BenchPlan) => string): string {
   const texts = (plan.compared.length > 0 ? plan.sides : [plan]).map(textOf);
   return new Intl.ListFormat('en', { type: 'disjunction' }).format(new Set(texts));
 }
@@ -50,105 +50,6 @@ export function operationLabel({ module }: BenchPlan, kind: string): string {
   return module === null ? kind.toLowerCase() : kind;
 }
 
-/** Returns a one-line description of the workload's operation mix and key distribution. */
-export function describeWorkload(plan: BenchPlan, origin = ''): string {
-  return anyOf(plan, (side) => describeMix(side, side.source === plan.source ? origin : ''));
-}
-
-function describeMix(plan: BenchPlan, origin: string): string {
-  const mix = [...sharesOf(plan)]
-    .filter(([, share]) => share > 0)
-    .map(([kind, share]) => `${kind} ${formatShare(share)}`);
-  const { requests } = plan;
-  if (requests !== null)
-    return `${plan.name} (${requests.file.layout}): ${plural(requests.file.requestCount, 'request')}, ${mix.join(', ')}`;
-  const keys =
-    plan.module === null ? `, ${plan.workload.requestDistribution} key distribution` : '';
-  return `${plan.name}${origin}: ${mix.join(', ')}${keys}`;
-}
-
-export function describeRecords(plan: BenchPlan): string {
-  const count = anyOf(plan, ({ workload }) => formatCount(workload.insertCount));
-  if (plan.module !== null) return `${count}, passed to the module's setup`;
-  if (plan.requests !== null)
-    return `${formatCount(plan.workload.recordCount)} in a ${anyOf(plan, ({ api }) => api)}, of which the ${count} that are read first are loaded`;
-  return `${count} in a ${anyOf(plan, ({ api }) => api)}, each with ${anyOf(plan, describeFields)}`;
-}
-
-function describeFields({ workload }: BenchPlan): string {
-  const { proportions, fieldCount, fieldLengthMax, fieldLengthDistribution } = workload;
-  const size = `${plural(fieldCount, 'field')} of ${fieldLengthDistribution === 'constant' ? '' : 'up to '}${fieldLengthMax} bytes`;
-  const update = workload.writesOneField
-    ? 'reads the record and changes one field'
-    : 'writes the whole record';
-  const hasUpdates = proportions.UPDATE + proportions['READ-MODIFY-WRITE'] > 0;
-  return `${size}${hasUpdates ? `; an update ${update}` : ''}`;
-}
-
-/** Returns a description of the run's length, such as `10 s, after a warm-up of 5 s`. */
-export function describeLength(plan: BenchPlan): string {
-  const { workload, warmupSeconds, objectives, events, targetPerSecond } = plan;
-  const { operationCount, secondsMax } = workload;
-  const limit = secondsMax === null ? '' : ` or at most ${secondsMax} s`;
-  const steps =
-    objectives !== null && (events === null || targetPerSecond === null) ? 'steps of ' : '';
-  return [
-    Number.isFinite(operationCount)
-      ? `${plural(operationCount, 'operation')}${limit}`
-      : `${steps}${secondsMax} s`,
-    warmupSeconds > 0 ? `after a warm-up of ${warmupSeconds} s` : 'without a warm-up',
-    ...(plan.compared.length + plan.others.length > 0 ? ['for each side'] : []),
-    ...(objectives === null ? [] : [`to meet ${describeSlo(objectives)}`]),
-  ].join(', ');
-}
-
-export function describeClients(plan: BenchPlan): string {
-  if ((plan.objectives ?? plan.targetPerSecond) === null) {
-    const count = anyOf(plan, ({ clients, clientsPerNode }) =>
-      clientsPerNode === null ? `${clients}` : `${clientsPerNode} for each node`,
-    );
-    return `${count}, closed loop`;
-  }
-  const openLoop = `open loop${describeRate(plan)}`;
-  if (!plan.limitsInFlight && !varies(plan, 'clients')) return openLoop;
-  const limit = anyOf(plan, ({ limitsInFlight, clients }) =>
-    limitsInFlight ? `at most ${plural(clients, 'operation')}` : 'any number of operations',
-  );
-  return `${openLoop}, ${limit} in flight`;
-}
-
-function describeRate(plan: BenchPlan): string {
-  const { requests, curve, targetPerSecond } = plan;
-  if (requests !== null) {
-    const speed = requests.speed === 1 ? '' : `${requests.speed} times `;
-    return ` at ${speed}the recorded speed, ${formatCount(targetPerSecond!)} ops/s on average`;
-  }
-  const arrivals = anyOf(
-    plan,
-    (side) =>
-      ({ poisson: 'random (Poisson)', uniform: 'evenly spaced', bursts: 'simultaneous' })[
-        side.arrivals
-      ],
-  );
-  if (targetPerSecond === null) return ` with ${arrivals} arrivals`;
-  const rate = anyOf(plan, (side) =>
-    formatCount(side.curve?.peakPerSecond ?? side.targetPerSecond!),
-  );
-  return ` at ${curve === null ? '' : 'up to '}${rate} ops/s with ${arrivals} arrivals`;
-}
-
-/** Describes what a simulated run assumes, or returns `null` for a run in real time. */
-export function describeModel(plan: BenchPlan): string | null {
-  if (!plan.isSimulated) return null;
-  const { linkMs, fsyncMs, clientCapacity } = simulationModel;
-  return `virtual time; a link takes ${linkMs} ms plus any injected latency, an fsync takes ${fsyncMs} ms, a node reads or writes ${formatCapacity(plan)} replicas/s (--node-capacity), and a closed loop starts at most ${formatCount(clientCapacity)} ops/s`;
-}
-
-export function describeCapacity(plan: BenchPlan): string | null {
-  if (!hasCapacity(plan) || plan.isSimulated) return null;
-  return `${formatCapacity(plan)} ops/s for each node (modeled)`;
-}
-
 export function formatCapacity(plan: BenchPlan): string {
   return anyOf(plan, (side) =>
     capacityOf(side) === null ? 'unlimited' : formatCount(capacityOf(side)!),
@@ -161,30 +62,12 @@ export function describeZones(plan: BenchPlan, config: ClusterConfig): string | 
   return usesAllZones(plan, config) ? `${text}, clients in every zone` : text;
 }
 
-/** Returns `strict` if `--strict` applies to all sides. Otherwise, their labels say which are strict. */
-export function describeQuorums(plan: BenchPlan, { replication }: ClusterConfig): string | null {
-  return replication.strict && !varies(plan, 'strict') ? 'strict' : null;
-}
-
 export function describeNodes({ isSimulated }: BenchPlan, config: ClusterConfig): string {
   return isSimulated ? plural(config.nodes.length, 'simulated node') : nodesText(config);
 }
 
 export function variesCluster(plan: BenchPlan): boolean {
   return varies(plan, 'nodes', 'threads', 'durability', 'zones', 'zoneLatency', 'location', 'api');
-}
-
-/** Returns true if each side needs its own description, because its label does not say enough. */
-export function describesSides(plan: BenchPlan): boolean {
-  return plan.others.length > 0 || variesCluster(plan);
-}
-
-const LISTED_EVENT_COUNT = 6;
-
-export function describeTimeline(plan: BenchPlan): string | null {
-  const texts = eventTextsOf(plan);
-  if (!texts?.length) return null;
-  return texts.length > LISTED_EVENT_COUNT ? plural(texts.length, 'event') : texts.join('; ');
 }
 
 /** Returns the events in the syntax of `--at`. */

@@ -12,6 +12,7 @@ import { faultAt } from '../../../scenarios/player.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { readText, type TextFormat } from '../../../terminal/input/text-input.ts';
 import { formatCount } from '../../../terminal/output.ts';
+import type { BenchArguments } from '../options/arguments.ts';
 import { benchDefaults, parseSeconds } from '../options/defaults.ts';
 import { parseRate, type RateChange } from './rate-events.ts';
 
@@ -29,11 +30,6 @@ export interface TimelineEvent extends ParsedCommand {
   readonly chaos?: ChaosRequest;
   /** True if `chaos` has drawn the event. */
   readonly isDrawn?: boolean;
-}
-
-interface TimelineArguments {
-  readonly at?: readonly string[];
-  readonly timeline?: string;
 }
 
 /** The commands of a timeline. The REPL's other commands only read state or need a user. */
@@ -59,10 +55,10 @@ const EVENT_COUNT_MAX = 10_000;
  * Simultaneous events keep their order, with those from the file first.
  * @throws {InputError} if the file cannot be read or an event is invalid
  */
-export async function readTimeline({
-  at = [],
-  timeline,
-}: TimelineArguments): Promise<TimelineEvent[] | null> {
+export async function readTimeline(
+  given: Partial<BenchArguments>,
+): Promise<TimelineEvent[] | null> {
+  const { at = [], timeline } = given;
   if (at.length === 0 && timeline === undefined) return null;
   return [
     ...(timeline === undefined ? [] : await readFile(timeline)),
@@ -110,27 +106,18 @@ export function parseEvent(text: string, origin: string): TimelineEvent {
         text.trim(),
       ) ?? [];
     const atSeconds = parseTime(time);
-    checkName(command.split(/\s/, 1)[0]!);
-    if (/^rate\b/.test(command)) {
-      const [name, ...words] = command.split(/\s+/);
-      return {
-        name: name!,
-        words,
-        atSeconds,
-        command: [name, ...words].join(' '),
-        origin,
-        rate: parseRate(command),
-      };
-    }
+    const [name = '', ...words] = command.split(/\s+/);
+    checkName(name);
     const simulated = parseSimulatedFault(command);
     if (simulated !== undefined) return { ...faultAt(atSeconds, simulated), origin };
-    const parsed = parseWithTrigger(command);
+    const parsed = name === 'rate' ? { name, words } : parseWithTrigger(command);
     const event = {
       ...parsed,
       atSeconds,
       command: [parsed.name, ...parsed.words].join(' '),
       origin,
     };
+    if (parsed.name === 'rate') return { ...event, rate: parseRate(command) };
     if (parsed.name !== 'chaos') return { ...event, fault: parseFault(parsed) };
     const chaos = parseChaos(parsed.words[0] ?? '');
     if (chaos.kinds?.includes('corrupt'))
@@ -168,17 +155,4 @@ function checkName(name: string): void {
 /** Returns an error that names the event to which `cause` applies. */
 export function eventError(origin: string, cause: unknown): InputError {
   return new InputError(`${origin}: ${messageOf(cause)}`, { cause });
-}
-
-/** @throws {InputError} if an event is not before the end of the run */
-export function checkTimes(
-  events: readonly TimelineEvent[],
-  durationSeconds: number,
-  advice = 'set a longer --duration',
-): void {
-  const late = events.find(({ atSeconds }) => atSeconds >= durationSeconds);
-  if (late === undefined) return;
-  throw new InputError(
-    `${late.origin}: The event is at ${late.atSeconds} s, but the run ends at ${durationSeconds} s. Move the event, or ${advice}.`,
-  );
 }

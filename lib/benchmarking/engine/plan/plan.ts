@@ -12,7 +12,7 @@ import { ALL_ZONES, NO_LOCATION } from '../options/locations.ts';
 import { type Objective, resolveObjectives } from '../options/objective.ts';
 import { simulationModel } from '../options/simulation-model.ts';
 import { parseTargets, type TargetAddress } from './addresses.ts';
-import { checkTimes, defaultDurationOf, readTimeline, type TimelineEvent } from './events.ts';
+import { defaultDurationOf, readTimeline, type TimelineEvent } from './events.ts';
 import type { LoadCurve } from './load-curve.ts';
 import { loadOf } from './rate-events.ts';
 import { openRequestFile } from './requests/request-file.ts';
@@ -240,9 +240,7 @@ function planReplay(given: BenchArguments, requests: Requests): WorkloadPlan {
     properties: [],
     workloadOptions: [
       ...requests.options,
-      ...(warmupSeconds > 0 ? ['--warmup', `${warmupSeconds}s`] : []),
-      ...(given.duration === undefined ? [] : ['--duration', `${given.duration}s`]),
-      ...(given.api === 'map' ? ['--api', 'map'] : []),
+      ...workloadFlags({ ...given, warmup: warmupSeconds || undefined }),
     ],
   };
 }
@@ -254,12 +252,13 @@ function checkEvents(
   seconds: number,
 ): void {
   const isReplay = given.requests !== undefined;
-  checkTimes(
-    events,
-    seconds,
-    isReplay && given.duration === undefined ? 'lower --speed' : undefined,
-  );
-  for (const { origin, rate, name } of events) {
+  const advice =
+    isReplay && given.duration === undefined ? 'lower --speed' : 'set a longer --duration';
+  for (const { origin, rate, name, atSeconds } of events) {
+    if (atSeconds >= seconds)
+      throw new InputError(
+        `${origin}: The event is at ${atSeconds} s, but the run ends at ${seconds} s. Move the event, or ${advice}.`,
+      );
     if (rate !== undefined && isReplay)
       throw new InputError(
         `${origin}: Recorded requests have their own rate. Remove the event, and use --speed.`,
@@ -302,16 +301,14 @@ function planWorkload(
   const properties = usedProperties(hasFiles ? all : chosen).filter(
     ([name]) => !replaced.includes(name),
   );
-  const module = given.workload;
-  const workloadOptions = [
-    ...(module === undefined ? [] : ['--workload', isAbsolute(module) ? basename(module) : module]),
-    ...(hasFiles ? [] : given.properties.flatMap((name) => ['-P', name])),
-    ...properties.flatMap((pair) => ['-p', pair.join('=')]),
-    ...(records === null ? [] : ['--records', String(records)]),
-    ...(hasRun && (isTimed || warmupSeconds > 0) ? ['--warmup', `${warmupSeconds}s`] : []),
-    ...(hasRun && isTimed ? ['--duration', `${length.secondsMax}s`] : []),
-    ...(given.api === 'map' ? ['--api', 'map'] : []),
-  ];
+  const workloadOptions = workloadFlags({
+    ...given,
+    properties: hasFiles ? [] : given.properties,
+    property: properties.map((pair) => pair.join('=')),
+    records: records ?? undefined,
+    warmup: hasRun && (isTimed || warmupSeconds > 0) ? warmupSeconds : undefined,
+    duration: hasRun && isTimed ? length.secondsMax! : undefined,
+  });
   return {
     source,
     workload: { ...resolved, ...length },
@@ -319,6 +316,22 @@ function planWorkload(
     properties,
     workloadOptions,
   };
+}
+
+/** Returns the flags that describe a workload, without the directories of its files. */
+export function workloadFlags(given: BenchArguments): string[] {
+  const { workload, records, warmup, duration } = given;
+  return [
+    ...(workload === undefined
+      ? []
+      : ['--workload', isAbsolute(workload) ? basename(workload) : workload]),
+    ...given.properties.flatMap((file) => ['-P', basename(file)]),
+    ...given.property.flatMap((pair) => ['-p', pair]),
+    ...(records === undefined ? [] : ['--records', `${records}`]),
+    ...(warmup === undefined ? [] : ['--warmup', `${warmup}s`]),
+    ...(duration === undefined ? [] : ['--duration', `${duration}s`]),
+    ...(given.api === 'map' ? ['--api', 'map'] : []),
+  ];
 }
 
 /** @throws {InputError} if an option needs something that the workload does not do */

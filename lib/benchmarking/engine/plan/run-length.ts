@@ -6,15 +6,11 @@
  */
 import { InputError } from '../../../terminal/exit.ts';
 import { round } from '../../../terminal/output.ts';
+import type { BenchArguments } from '../options/arguments.ts';
 import { benchDefaults } from '../options/defaults.ts';
 import type { WorkloadSettings } from './ycsb/settings.ts';
 
-interface LengthArguments {
-  readonly duration?: number;
-  readonly warmup?: number;
-  readonly loadOnly?: boolean;
-  readonly simulated?: boolean;
-}
+type LengthArguments = Pick<BenchArguments, 'duration' | 'warmup' | 'loadOnly' | 'simulated'>;
 
 export interface RunLength {
   /** The number of measured operations, which is infinite in a timed run. */

@@ -1,6 +1,6 @@
 /** Builds the command line that repeats a benchmark on any machine. */
 
-import { basename, isAbsolute } from 'node:path';
+import { basename } from 'node:path';
 import { zoneLatencyOf } from '../../../core/config/zone-latency.ts';
 import type { ClusterConfig } from '../../../index.ts';
 import { round } from '../../../terminal/output.ts';
@@ -9,7 +9,7 @@ import type { BenchArguments, OptionName } from '../options/arguments.ts';
 import { settingText, varies } from '../options/compared-settings.ts';
 import { describeSlo } from '../options/objective.ts';
 import { eventTextsOf, variesCluster } from '../plan/descriptions.ts';
-import { arrivalsOf, type BenchPlan } from '../plan/plan.ts';
+import { arrivalsOf, type BenchPlan, workloadFlags } from '../plan/plan.ts';
 
 /**
  * Returns the shell-quoted words of the command. It omits the credentials of servers.
@@ -70,22 +70,6 @@ export function reproducingCommand(
     ...(given.strict ? ['--strict'] : []),
     ...(plan.isLoadOnly ? ['--load-only'] : ['--out', 'report.html']),
   ].map((word) => quoteWord(String(word)));
-}
-
-/** Returns the flags of the workload as they were given, for sides that each complete it. */
-function workloadFlags(given: BenchArguments): string[] {
-  const { workload, records, warmup, duration } = given;
-  return [
-    ...(workload === undefined
-      ? []
-      : ['--workload', isAbsolute(workload) ? basename(workload) : workload]),
-    ...given.properties.flatMap((file) => ['-P', basename(file)]),
-    ...given.property.flatMap((pair) => ['-p', pair]),
-    ...(records === undefined ? [] : ['--records', `${records}`]),
-    ...(warmup === undefined ? [] : ['--warmup', `${warmup}s`]),
-    ...(duration === undefined ? [] : ['--duration', `${duration}s`]),
-    ...(given.api === 'map' ? ['--api', 'map'] : []),
-  ];
 }
 
 export function givenZoneFlags({ zones, zoneLatency }: BenchArguments): string[] {

@@ -1,77 +1,12 @@
-/** Prints the settings of a benchmark before it starts, and the results of its phases afterward. */
+/** Prints the results of the phases of a benchmark. */
 
-import type { ClusterConfig } from '../../../index.ts';
-import { isSimulatedFault } from '../../../scenarios/fault.ts';
 import { summaryHead, summaryRow } from '../../../terminal/latencies.ts';
-import { clusterLine } from '../../../terminal/options.ts';
 import { formatCount, formatTable, type Output, plural } from '../../../terminal/output.ts';
-import { varies } from '../options/compared-settings.ts';
-import { usesAllZones } from '../options/locations.ts';
-import {
-  describeCapacity,
-  describeClients,
-  describeLength,
-  describeModel,
-  describeNodes,
-  describeQuorums,
-  describeRecords,
-  describesSides,
-  describeTimeline,
-  describeWorkload,
-  operationLabel,
-  sharesOf,
-  variesCluster,
-} from '../plan/descriptions.ts';
-import { type BenchPlan, hasCapacity, quorumsOf } from '../plan/plan.ts';
+import { operationLabel, sharesOf } from '../plan/descriptions.ts';
+import type { BenchPlan } from '../plan/plan.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import { summariesOf } from '../run/measurement.ts';
-import type { Side } from '../targets/target.ts';
 import type { Cell, TableSection } from './page.ts';
-
-/**
- * Prints the settings.
- * @param config The configuration of the first side's cluster.
- */
-export function announce(
-  plan: BenchPlan,
-  config: ClusterConfig,
-  sides: readonly Side[],
-  output: Output,
-): void {
-  const origin = plan.source === null ? '' : ` (${plan.source})`;
-  const cluster = variesCluster(plan)
-    ? `one per setting, seed ${config.seed}`
-    : clusterLine(
-        config,
-        varies(plan, 'replication') ? null : quorumsOf(plan, config.replication),
-        describeNodes(plan, config),
-      );
-  output.say(`workload  ${describeWorkload(plan, origin)}`);
-  output.say(`records   ${describeRecords(plan)}`);
-  output.say(`cluster   ${cluster}`);
-  const quorums = describeQuorums(plan, config);
-  if (quorums !== null) output.say(`quorums   ${quorums}`);
-  if (plan.isSimulated) output.say(`model     ${describeModel(plan)}`);
-  else if (hasCapacity(plan)) output.say(`capacity  ${describeCapacity(plan)}`);
-  if (!plan.isLoadOnly) output.say(`run       ${describeLength(plan)}`);
-  if (plan.events?.length) output.say(`timeline  ${describeTimeline(plan)}`);
-  // The faults of connections are omitted, because only the run shows whether the module has any.
-  const drawn =
-    plan.events?.filter(({ isDrawn, fault }) => isDrawn && !isSimulatedFault(fault!)) ?? [];
-  for (const [index, { atSeconds, command }] of drawn.entries())
-    output.say(`${index === 0 ? 'chaos' : '     '}     ${atSeconds}s ${command}`);
-  const place = usesAllZones(plan, config) && !variesCluster(plan) ? ', in every zone' : '';
-  output.say(`clients   ${describeClients(plan)}${place}`);
-  output.say();
-  if (!describesSides(plan)) return;
-  for (const { label, durability, replicas, method } of sides) {
-    output.say(label);
-    output.say(`  durability  ${durability}`);
-    output.say(`  replicas    ${replicas}`);
-    if (method !== undefined) output.say(`  method      ${method}`);
-  }
-  output.say();
-}
 
 /** Prints each table, and then the notes, after an empty line. */
 export function printSection(
@@ -108,13 +43,16 @@ export function printPhases(
   if (load !== null) rows.push(summaryRow('load', load));
   if (run !== null) rows.push(...operationRows(plan, run), summaryRow('run total', run));
   if (rows.length > 1) for (const line of formatTable(rows)) output.say(line);
-  for (const phase of [load, run]) {
-    if (phase === null) continue;
-    for (const [code, count] of Object.entries(phase.errorsByCode)) {
-      output.say(`${plural(count, 'operation')} failed with ${code}`);
-    }
-    if (phase.notFound > 0) output.say(`${plural(phase.notFound, 'read')} found no record`);
-  }
+  for (const note of [load, run].flatMap((one) => (one ? failureNotesOf(one) : [])))
+    output.say(note);
+}
+
+/** Returns one line for each kind of failed operation, and for reads that found no record. */
+export function failureNotesOf(run: Pick<PhaseReport, 'errorsByCode' | 'notFound'>): string[] {
+  const notes = Object.entries(run.errorsByCode).map(
+    ([code, count]) => `${plural(count, 'operation')} failed with ${code}`,
+  );
+  return run.notFound > 0 ? [...notes, `${plural(run.notFound, 'read')} found no record`] : notes;
 }
 
 /** Describes a run's CPU time per operation, or returns `null` if no operation completed. */

@@ -20,7 +20,7 @@ export const PAUSE_MS_MAX = 2500;
 
 /** The operations of each slot. Read them only after the last one was added. */
 export class Counts {
-  private readonly counts: number[] = [];
+  readonly counts: number[] = [];
   private readonly waits: number[] = [];
   private readonly pauseMax: number;
   private sums: number[] | undefined;
@@ -39,16 +39,11 @@ export class Counts {
 
   /** The first slot that has an operation, or -1. */
   get first(): number {
-    return this.counts.findIndex((count) => count > 0);
-  }
-
-  /** The slot after the last operation. */
-  get end(): number {
-    return this.counts.length;
+    return this.counts.findIndex((count) => count !== undefined);
   }
 
   /** A batch of completions is spread over the time since the previous one, in which the store has produced it. */
-  between(from: number, to: number): number {
+  between(from = 0, to: number = Number.POSITIVE_INFINITY): number {
     if (this.sums === undefined) {
       const sums = [0];
       this.counts.forEach((count, slot) => {
@@ -87,8 +82,6 @@ export class Account {
   readonly ledgers: Map<string | null, Ledger> = new Map();
   /** The number of slots in which the load was offered. */
   slotCount: number;
-  /** The slot from which no operation was started, if too many were never started. */
-  abandonedSlot: number | null = null;
   private readonly inTime: Counts;
   private readonly finished: Counts;
   private lastSuccessMs = 0;
@@ -133,8 +126,8 @@ export class Account {
   close(endMs: number, abandonedMs: number | null): void {
     this.slotCount = Math.max(1, Math.round(endMs / this.slotMs) || 0);
     if (abandonedMs === null) return;
-    this.abandonedSlot = Math.min(this.slotCount - 1, this.slotOf(abandonedMs));
-    for (let slot = this.abandonedSlot; slot < this.slotCount; slot++)
+    const first = Math.min(this.slotCount - 1, this.slotOf(abandonedMs));
+    for (let slot = first; slot < this.slotCount; slot++)
       this.ledgerOf(null).shed.add(slot, 0, this.scheduled(slot, slot + 1));
   }
 
@@ -151,7 +144,7 @@ export class Account {
     let [offered, completed] = [0, 0];
     for (let from = 0; from + length <= this.slotCount; from++)
       offered = Math.max(offered, this.scheduled(from, from + length));
-    for (let from = 0; from < this.inTime.end; from++)
+    for (let from = 0; from < this.inTime.counts.length; from++)
       completed = Math.max(completed, this.inTime.between(from, from + length));
     return round(this.rateOf(Math.min(offered, completed), length), 1);
   }

@@ -1,6 +1,5 @@
 /** The description of a phase, which `phase.ts` runs. */
 import type { Prng } from '../../../core/base/prng.ts';
-import type { Timing } from '../../../core/base/time.ts';
 import type { EventReport } from '../../../scenarios/player.ts';
 import type { LoadCurve } from '../plan/load-curve.ts';
 import type { Sample } from '../workloads/task.ts';
@@ -31,8 +30,6 @@ export interface Phase {
   readonly partCount?: number;
   /** True if the target runs in another process, whose CPU time is not visible here. */
   readonly isRemote?: boolean;
-  /** The clock that paces an open loop. @default a clock that polls */
-  readonly clock?: Timing;
   /** Called just before the first operation. */
   onBegin?(): void;
   onFinished?(sample: Sample): void;

@@ -56,7 +56,7 @@ export async function runPhase(
     interruptedMs ??= clock.nowMs - startMs;
   });
   const running = runOperations<Started>({
-    clock: phase.clock ?? clock,
+    clock,
     clients,
     targetPerSecond,
     dueMs: (index) => loop.dueMs!(index),

@@ -2,6 +2,7 @@
  * A workload on one target. Every mode of the benchmark prepares a session for each side, and then
  * measures it one or more times: once, in rounds, at several rates, or during a timeline.
  */
+import type { EventLoopUtilization } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import { Prng } from '../../../core/base/prng.ts';
 import { asSentence, messageOf } from '../../../core/errors.ts';
@@ -15,11 +16,11 @@ import { setNodeCapacity } from '../workloads/probes/node-load.ts';
 import { simulation } from '../workloads/simulation/current.ts';
 import type { Task } from '../workloads/task.ts';
 import { CoreWorkload } from '../workloads/ycsb/core-workload.ts';
-import type { Judge, LoadSample } from './evidence.ts';
-import { Measurement, type PhaseReport, sampleCluster } from './measurement.ts';
+import { type ClusterSample, Measurement, type PhaseReport, sampleCluster } from './measurement.ts';
 import { runPhase } from './phase.ts';
 import type { Phase } from './phase-load.ts';
 import { Replay } from './replay.ts';
+import type { StepRecorder, Verdict } from './step-recorder.ts';
 import { WorkSampler } from './work-sampler.ts';
 import { YcsbTasks } from './ycsb-tasks.ts';
 
@@ -37,6 +38,29 @@ const SAMPLING = { count: 64, msMin: 200 } as const;
 
 /** The heap that a simulation assumes, so that its results do not depend on the machine. */
 const SIMULATED_HEAP_BYTES = 2 ** 32;
+
+/** The counters of the benchmark's own thread, and of a cluster, at a time of a phase. */
+interface LoadSample {
+  readonly atMs: number;
+  readonly thread: EventLoopUtilization;
+  readonly cluster: ClusterSample | undefined;
+}
+
+/** The record of a measured phase, which the run hands to the verdicts. */
+export interface Evidence {
+  readonly phase: Phase;
+  readonly target: Target;
+  readonly measurement: Measurement;
+  /** The samples in the order of their times, from the start to the end of the phase. */
+  readonly samples: readonly LoadSample[];
+}
+
+/** The verdicts that a run needs while it continues. Its caller supplies them, because they are a later stage. */
+export interface Judge {
+  /** Adds the verdicts on a phase to its measurement. */
+  phase(evidence: Evidence): void;
+  slo(recorder: StepRecorder, run: PhaseReport, errorShareMax: number | null): Verdict;
+}
 
 /** Returns the number of operations in flight that an open loop has memory for. */
 function inFlightCountMaxOf({ workload, requests }: BenchPlan): number {

@@ -21,7 +21,6 @@ import {
 import { ALL_ZONES, NO_LOCATION } from '../options/locations.ts';
 import { describeNodes, describeZones } from '../plan/descriptions.ts';
 import { type BenchPlan, hasOwnHost, quorumsOf } from '../plan/plan.ts';
-import { uncachedOptions } from '../workloads/probes/read-cache.ts';
 import { simulation } from '../workloads/simulation/current.ts';
 import { hasCluster, withProtectedCluster } from './data-directory.ts';
 import { storeOf } from './store.ts';
@@ -86,7 +85,7 @@ function optionsOf(given: BenchArguments, { hasCache, location }: BenchPlan): Cl
   return {
     ...clusterOptionsOf({ ...given, location: isPlaced ? location : undefined }),
     ...(given.strict && { replication: { ...given.replication, strict: true } }),
-    ...(!hasCache && uncachedOptions),
+    ...(!hasCache && { readCache: false }),
     ...(given.simulated && { threads: 0 }),
     ...(given.counts !== undefined && { requestTimeoutMs: COUNTS_TIMEOUT_MS }),
   };
@@ -174,12 +173,5 @@ async function targetOf(
     label || replicationText(quorumsOf(plan, cluster.config.replication)),
     setting,
   );
-  const needsRecords =
-    (plan.module ?? plan.requests) === null && plan.workload.proportions.INSERT < 1;
-  if (!given.load && needsRecords && (await target.store.scan('\0', 1)) === 0) {
-    throw new InputError(
-      `--no-load needs records in the ${plan.api} ${quote(collectionName(plan, setting))}, but it is empty. Run the same benchmark once without --no-load, in a new directory or with --disposable.`,
-    );
-  }
   return { ...target, plan, isLoaded: !given.load };
 }

@@ -6,8 +6,8 @@
  * YCSB's bindings for key-value stores.
  */
 import { bytes, type Cluster, type ClusterMap, type Replication } from '../../../index.ts';
-import { InputError } from '../../../terminal/exit.ts';
 import { usesAllZones } from '../options/locations.ts';
+import type { BenchPlan } from '../plan/plan.ts';
 import { zoneClients } from './zone-clients.ts';
 
 /**
@@ -85,25 +85,13 @@ export function mapStore(map: ClusterMap<Uint8Array>): BenchStore {
  * Opens the bucket or map that the plan selects.
  * @param replication The N, R and W of a bucket. A map always uses the cluster's N and majority
  * quorums.
- * @throws {InputError} if `replication` differs from the cluster's and the plan selects a map
  */
 export function storeOf(
   cluster: Cluster,
-  plan: {
-    readonly api: 'bucket' | 'map';
-    readonly isVersioned: boolean;
-    readonly location: string;
-  },
+  plan: Pick<BenchPlan, 'api' | 'isVersioned' | 'location'>,
   name: string,
   replication?: Partial<Replication>,
 ): BenchStore {
-  const own = cluster.config.replication;
-  const { n, r, w } = replication ?? own;
-  if (plan.api === 'map' && (n !== own.n || r !== own.r || w !== own.w)) {
-    throw new InputError(
-      "A map cannot have its own N, R and W, because it uses the cluster's N and majority quorums. Use --api bucket to compare replication settings.",
-    );
-  }
   const openAt = (location: string | null): BenchStore => {
     if (plan.api === 'map') return mapStore(cluster.map(name, { codec: bytes, location }));
     // A resolved setting omits `local` if it is false, and the bucket would then inherit the cluster's.

@@ -15,13 +15,13 @@ const START_ERROR_SECONDS = { before: 0.25, after: 1 } as const;
 
 /** Returns the intervals in the order of their times. They do not overlap. */
 export function backlogsOf(account: Account): Backlog[] {
-  const { slotCount, abandonedSlot } = account;
   const ledgers = [...account.ledgers.values()];
   const total = new Flow(account, ledgers);
   // Each type is also judged alone, because fast reads could otherwise hide a queue of writes.
   const types = ledgers.length > 1 ? ledgers.map((one) => new Flow(account, [one])) : [];
   const found = [total, ...types].flatMap(growthsOf);
-  if (abandonedSlot !== null) found.push({ from: abandonedSlot, to: slotCount, shortfall: 0 });
+  const unstarted = account.ledgers.get(null)?.shed;
+  if (unstarted) found.push({ from: unstarted.first, to: account.slotCount, shortfall: 0 });
   const kept: Growth[] = [];
   for (const growth of found.sort((a, b) => b.shortfall - a.shortfall))
     if (kept.every(({ from, to }) => growth.to <= from || to <= growth.from)) kept.push(growth);

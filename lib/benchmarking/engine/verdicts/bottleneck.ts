@@ -5,8 +5,8 @@
  */
 
 import { simulationModel } from '../options/simulation-model.ts';
-import type { Evidence } from '../run/evidence.ts';
 import type { Bottleneck } from '../run/measurement.ts';
+import type { Evidence } from '../run/session.ts';
 import {
   activeShareOf,
   BUSY_SHARE_MIN,

@@ -13,7 +13,7 @@ export class Flow {
 
   constructor(account: Account, ledgers: readonly Ledger[]) {
     const totalOf = (some: readonly Ledger[]): number =>
-      sumOf(some, ({ due, shed }) => due.between(0, due.end) + shed.between(0, shed.end));
+      sumOf(some, ({ due, shed }) => due.between() + shed.between());
     this.account = account;
     this.ledgers = ledgers;
     this.share = totalOf(ledgers) / totalOf([...account.ledgers.values()]);

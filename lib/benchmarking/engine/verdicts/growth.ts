@@ -104,21 +104,14 @@ function isAlwaysShort(flow: Flow): boolean {
 /** Joins adjacent intervals with the same completed rate, which noise has split. */
 function joinSimilar(flow: Flow, growths: readonly Growth[]): Growth[] {
   const rateOf = ({ from, to }: Growth): number => flow.completed(from, to) / (to - from);
+  const isContinued = (first: Growth, next: Growth): boolean =>
+    (next.from - first.to) * flow.account.slotMs < INTERVAL_MS_MIN &&
+    Math.abs(rateOf(next) - rateOf(first)) <= RATE_CHANGE_MIN * rateOf(next);
   const joined: Growth[] = [];
-  for (const growth of growths) {
+  for (const next of growths) {
     const last = joined.at(-1);
-    const isSame =
-      last !== undefined &&
-      (growth.from - last.to) * flow.account.slotMs < INTERVAL_MS_MIN &&
-      Math.abs(rateOf(growth) - rateOf(last)) <=
-        (RATE_CHANGE_MIN * (rateOf(growth) + rateOf(last))) / 2;
-    if (!isSame) joined.push(growth);
-    else
-      joined.splice(-1, 1, {
-        ...last,
-        to: growth.to,
-        shortfall: last.shortfall + growth.shortfall,
-      });
+    if (last === undefined || !isContinued(last, next)) joined.push(next);
+    else Object.assign(last, { to: next.to, shortfall: last.shortfall + next.shortfall });
   }
   return joined;
 }

@@ -1,6 +1,6 @@
 /** The verdicts on a measured phase: whether its backlog grew, what has limited it, and whether it met the SLO. */
 
-import type { Evidence, Judge } from '../run/evidence.ts';
+import type { Evidence, Judge } from '../run/session.ts';
 import { backlogsOf } from './backlog.ts';
 import { bottleneckOf } from './bottleneck.ts';
 import { judgeSlo } from './slo/judge-slo.ts';

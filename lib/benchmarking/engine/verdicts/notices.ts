@@ -47,11 +47,7 @@ const OPERATIONS_MIN = 1000;
  * @param run The results of the run phase, or `null` if it did not start.
  */
 export function noticesOf(
-  {
-    warmupSeconds,
-    isSimulated,
-    requests,
-  }: Pick<BenchPlan, 'warmupSeconds' | 'isSimulated' | 'requests'>,
+  plan: Pick<BenchPlan, 'warmupSeconds' | 'isSimulated' | 'requests'>,
   run: Pick<PhaseReport, 'seconds' | 'operations'> | null,
   isInterrupted: boolean,
 ): Notice[] {
@@ -64,9 +60,9 @@ export function noticesOf(
     notices.push({ code: 'interrupted', message });
   }
   // A recording has the length that it has.
-  if (run === null || requests !== null) return notices;
+  if (run === null || plan.requests !== null) return notices;
   const { seconds, operations } = run;
-  const isWarm = warmupSeconds > 0 || isSimulated;
+  const isWarm = plan.warmupSeconds > 0 || plan.isSimulated;
   if (seconds < (isWarm ? WARM_SECONDS_MIN : COLD_SECONDS_MIN) || operations < OPERATIONS_MIN) {
     const measured = `${plural(operations, 'operation')} in ${round(seconds, 2)} s${isWarm ? '' : ' without a warm-up'}`;
     notices.push({

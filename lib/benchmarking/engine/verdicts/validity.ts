@@ -98,6 +98,6 @@ export async function checkLoadedRecords({ plan, target }: Session): Promise<voi
   }
   if (missing <= NOT_FOUND_SHARE.invalid * count) return;
   throw new InputError(
-    `--no-load expects ${plural(insertCount, 'record')}, but a sample of ${count} found only ${count - missing}. Pass the same --records and workload properties as for the load, or remove --no-load.`,
+    `--no-load expects ${plural(insertCount, 'record')}, but a sample of ${count} found only ${count - missing} for ${target.label}. Pass the same --records, settings and workload properties as for the load, or remove --no-load.`,
   );
 }

@@ -2,6 +2,8 @@
  * Summarizes the latencies of an experiment as the mean and p99.9, which the paper reports, and as
  * a full distribution.
  */
+
+import { round } from '../../../terminal/output.ts';
 import type { Axis, Point } from '../../charts/line-chart.ts';
 
 export interface Latency {
@@ -22,12 +24,12 @@ export function summarize(latenciesMs: readonly number[]): Latency {
   const { length: count } = latenciesMs;
   if (count === 0) return { meanMs: 0, p999Ms: 0 };
   const sum = latenciesMs.reduce((total, latencyMs) => total + latencyMs, 0);
-  return { meanMs: round(sum / count), p999Ms: round(slowest(inOrder(latenciesMs), 1000)) };
+  return { meanMs: round(sum / count, 2), p999Ms: round(slowest(inOrder(latenciesMs), 1000), 2) };
 }
 
 /** Returns the factors by which one latency exceeds another. */
 export function ratiosOf(one: Latency, other: Latency): { mean: number; p999: number } {
-  return { mean: round(one.meanMs / other.meanMs), p999: round(one.p999Ms / other.p999Ms) };
+  return { mean: round(one.meanMs / other.meanMs, 2), p999: round(one.p999Ms / other.p999Ms, 2) };
 }
 
 /** Formats the mean and the p99.9 latency as table cells. */
@@ -58,9 +60,4 @@ function inOrder(latenciesMs: readonly number[]): Float64Array {
 /** Returns the latency that one in `rarity` requests exceeds. */
 function slowest(sorted: Float64Array, rarity: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * (1 - 1 / rarity)))]!;
-}
-
-/** Rounds a value to `digits` decimal places. */
-export function round(value: number, digits = 2): number {
-  return Math.round(value * 10 ** digits) / 10 ** digits;
 }

@@ -145,8 +145,8 @@ export function resolveWorkload(properties: Properties) {
     requestDistribution: read.oneOf('requestdistribution', requestDistributions, 'uniform'),
     /** The exponent of the `zipfian` and `latest` request distributions. */
     zipfianConstant: read.number('zipfianconstant', ZIPFIAN_CONSTANT, 0, ZIPFIAN_CONSTANT_MAX),
-    hotspotDataFraction: read.fraction('hotspotdatafraction', 0.2),
-    hotspotOperationFraction: read.fraction('hotspotopnfraction', 0.8),
+    hotspotDataFraction: read.number('hotspotdatafraction', 0.2, 0, 1),
+    hotspotOperationFraction: read.number('hotspotopnfraction', 0.8, 0, 1),
     /** The percentage of operations that access the newest `exponentialFraction` of the records. */
     exponentialPercentile: read.number('exponential.percentile', 95, 1e-6, 99.999999),
     exponentialFraction: read.number('exponential.frac', 0.8571428571, 1e-9, 100),
@@ -347,10 +347,6 @@ class PropertyReader {
     const text = this.find(name) ?? String(byDefault);
     if (/^(true|false|0|no|off)$/i.test(text)) return text.toLowerCase() === 'true';
     throw invalidOption(titleOf(name), text, 'true or false');
-  }
-
-  fraction(name: UsedName, byDefault: number): number {
-    return this.number(name, byDefault, 0, 1);
   }
 
   whole(name: UsedName, byDefault: number, min: number, max: number): number {

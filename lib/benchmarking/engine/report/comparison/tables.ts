@@ -1,6 +1,6 @@
 /** Arranges benchmark statistics as tables, for the terminal and for the HTML report. */
 
-import { formatCount, formatMs, plural } from '../../../../terminal/output.ts';
+import { formatCount, formatMs } from '../../../../terminal/output.ts';
 import { operationLabel, sharesOf } from '../../plan/descriptions.ts';
 import type { BenchPlan } from '../../plan/plan.ts';
 import { summariesOf } from '../../run/measurement.ts';
@@ -15,13 +15,11 @@ import {
   type SettingFigures,
   type Spread,
 } from '../../verdicts/comparison-figures.ts';
-import type { Cell } from '../page.ts';
-
-/** The rows of a table, starting with the header row. */
-type Table = readonly (readonly Cell[])[];
+import type { Cell, ReportTable } from '../page.ts';
+import { failureNotesOf } from '../summary.ts';
 
 /** Returns one table of totals, and one with the latencies of each operation type. */
-export function tablesOf(plan: BenchPlan, settings: readonly SettingFigures[]): Table[] {
+export function tablesOf(plan: BenchPlan, settings: readonly SettingFigures[]): ReportTable[] {
   const measure = measureOf(plan);
   const names =
     measure === 'p50' ? (['opsPerSecond', 'p50'] as const) : (['opsPerSecond'] as const);
@@ -42,11 +40,11 @@ export function tablesOf(plan: BenchPlan, settings: readonly SettingFigures[]): 
   ];
 }
 
-function withCpuTime(totals: Table, settings: readonly SettingFigures[]): Table {
+function withCpuTime(totals: ReportTable, settings: readonly SettingFigures[]): ReportTable {
   if (!hasCpuTime(settings)) return totals;
   const format = (micros: number) => (micros < 100 ? micros.toFixed(1) : formatCount(micros));
   const column = [
-    { text: 'CPU µs/op', remark: '' },
+    'CPU µs/op',
     ...settings.map(({ cpuMicrosPerOperation }) => spreadCell(cpuMicrosPerOperation, format)),
   ];
   return totals.map((row, index) => [...row, column[index]!]);
@@ -66,11 +64,11 @@ export function cpuNotesOf(settings: readonly SettingFigures[]): string[] {
   ];
 }
 
-function headOf(title: string, names: readonly (Measure | Percentile)[]): Cell[] {
-  const headers = names.map((name) =>
-    name === 'opsPerSecond' ? 'ops/s' : percentiles[name].label,
-  );
-  return [title, ...headers].map((text) => ({ text, remark: '' }));
+function headOf(title: string, names: readonly (Measure | Percentile)[]): string[] {
+  return [
+    title,
+    ...names.map((one) => (one === 'opsPerSecond' ? 'ops/s' : percentiles[one].label)),
+  ];
 }
 
 function rowOf(
@@ -96,16 +94,8 @@ export function kindsOf(plan: BenchPlan, settings: readonly SettingFigures[]): s
   );
 }
 
-/** Returns one warning line for each kind of failed operation, and for reads that found no record. */
 export function notesOf(settings: readonly SettingFigures[]): string[] {
-  return settings.flatMap((setting) => {
-    const errors = Object.entries(setting.errorsByCode).map(
-      ([code, count]) => `${plural(count, 'operation')} failed with ${code}`,
-    );
-    const { notFound } = setting;
-    const misses = notFound > 0 ? [`${plural(notFound, 'read')} found no record`] : [];
-    return [...errors, ...misses].map((note) => `${setting.label}: ${note}`);
-  });
+  return settings.flatMap((one) => failureNotesOf(one).map((note) => `${one.label}: ${note}`));
 }
 
 function spreadCell(spread: Spread | null, format: (value: number) => string): Cell {

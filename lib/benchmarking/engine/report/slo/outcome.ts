@@ -11,6 +11,7 @@ import { type SearchResult, STEPS_MAX } from '../../verdicts/slo/search.ts';
 import type { Step } from '../../verdicts/slo/step.ts';
 import { describeBottleneck } from '../load-notices.ts';
 import { formatStaleShare } from '../observations.ts';
+import { failureNotesOf } from '../summary.ts';
 
 export interface Outcome extends SearchResult {
   readonly objectives: readonly Objective[];
@@ -122,10 +123,8 @@ export function notesOf(outcome: Outcome): string[] {
       `Steps of ${outcome.stepSeconds} s are too short to show that the cluster can sustain this rate. Use a --duration of at least ${WARM_SECONDS_MIN}s.`,
     );
   }
-  const errors = addCounts(steps.map(({ errorsByCode }) => errorsByCode));
-  for (const [code, count] of Object.entries(errors)) {
-    notes.push(`${plural(count, 'operation')} failed with ${code}.`);
-  }
+  const errorsByCode = addCounts(steps.map((step) => step.errorsByCode));
+  notes.push(...failureNotesOf({ errorsByCode, notFound: 0 }).map((note) => `${note}.`));
   if (peak?.notFound)
     notes.push(`${plural(peak.notFound, 'read')} found no record in the closed loop.`);
   return notes;

@@ -17,11 +17,6 @@ export interface ChartedTimeline {
 /** Events that start within this time share one marker. */
 const SAME_TIME_SECONDS = 0.1;
 
-/** Returns the content of a `figure` element of the report. */
-export function drawTimelineChart(timeline: ChartedTimeline, title: string): Markup {
-  return drawFigure(timelineChartOf(timeline, title));
-}
-
 /** Draws the throughput, the p99 latency and the errors of all sides, with the events of the first. */
 export function drawComparedTimelines(
   sides: readonly { readonly label: string; readonly results: ChartedTimeline }[],

@@ -3,6 +3,7 @@
 import type { EventReport } from '../../../../scenarios/player.ts';
 import { summaryHead, summaryRow } from '../../../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../../../terminal/output.ts';
+import { drawFigure } from '../../../charts/line-chart.ts';
 import { type Markup, markup } from '../../../charts/markup.ts';
 import { describeSlo } from '../../options/objective.ts';
 import { formatList, UNKNOWN } from '../../plan/descriptions.ts';
@@ -18,7 +19,7 @@ import type { ModeReport, SideResult } from '../results.ts';
 import { columnsOf, warningsOf } from '../side-result.ts';
 import { missesOf, verdictOf } from '../slo/outcome.ts';
 import { totalsOf } from '../summary.ts';
-import { drawComparedTimelines, drawTimelineChart } from './chart.ts';
+import { drawComparedTimelines, timelineChartOf } from './chart.ts';
 
 export interface TimelineSide {
   readonly label: string;
@@ -94,7 +95,7 @@ export function drawTimelines(sides: readonly TimelineSide[]): ModeReport {
 const CHART_TITLE = 'Throughput, latency and errors over time';
 
 function drawChart({ results }: TimelineSide, suffix: string): Markup {
-  return markup`<figure class="wide">${drawTimelineChart(results, CHART_TITLE + suffix)}</figure>`;
+  return markup`<figure class="wide">${drawFigure(timelineChartOf(results, CHART_TITLE + suffix))}</figure>`;
 }
 
 /** @param suffix The text that follows each title. */

@@ -8,13 +8,13 @@ import { round } from '../../../../terminal/output.ts';
 import { type BenchPlan, capacityOf } from '../../plan/plan.ts';
 import { NodeLoad } from '../../workloads/probes/node-load.ts';
 import type { Sample } from '../../workloads/task.ts';
-import type { Judge } from '../evidence.ts';
 import {
   type ClusterSample,
   Measurement,
   type PhaseReport,
   sampleCluster,
 } from '../measurement.ts';
+import type { Judge } from '../session.ts';
 import { StepRecorder, type Verdict } from '../step-recorder.ts';
 
 /** Events that start within this time share a phase. */

@@ -1,10 +1,7 @@
-/** Measures the share of reads that a cluster's caches serve, and turns those caches off. */
+/** Measures the share of reads that a cluster's caches serve. */
 
-import type { Cluster, ClusterOptions } from '../../../../index.ts';
+import type { Cluster } from '../../../../index.ts';
 import { clientReadCountsOf } from '../../../../maps/api/internal.ts';
-
-/** The options with which every read reaches the nodes. */
-export const uncachedOptions: ClusterOptions = { readCache: false };
 
 /** Returns the number of point reads since the cluster opened, with their cache hits and absent keys. */
 export function readCountsOf(cluster: Cluster): { reads: number; hits: number; absent: number } {

@@ -2,8 +2,7 @@
  * Generates the operations of a YCSB core workload, each with its type, record and value.
  *
  * Invariants:
- * 1. The load phase has exactly `insertCount` inserts, and the run phase has exactly
- *    `operationCount` operations, which is infinite in a timed run.
+ * 1. The load phase has exactly `insertCount` inserts.
  * 2. No operation uses a record before its insert has been reported as finished.
  * 3. The operations depend only on the settings, the seed and the order of calls.
  */
@@ -88,7 +87,6 @@ export class CoreWorkload {
   private readonly scanLengths: NumberGenerator;
   private readonly inserted: InsertedRecords;
   private loadedCount = 0;
-  private operationCount = 0;
 
   /** @param seed Any finite number. The same seed gives the same operations. */
   constructor(settings: WorkloadSettings, seed: number) {
@@ -109,17 +107,7 @@ export class CoreWorkload {
     return this.operation('INSERT', record);
   }
 
-  /** Returns the next operation of the run phase, or `null` when the phase is complete. */
-  nextOperation(): Operation | null {
-    if (this.operationCount === this.settings.operationCount) return null;
-    this.operationCount += 1;
-    return this.drawOperation();
-  }
-
-  /**
-   * Returns the next operation without counting it toward `operationCount`. It is for callers that
-   * decide themselves when a phase ends.
-   */
+  /** Returns the next operation of the run phase. The caller decides when that phase ends. */
   drawOperation(): Operation {
     const kind = this.chooseKind();
     return this.operation(kind, kind === 'INSERT' ? this.inserted.start() : this.chooseRecord());
