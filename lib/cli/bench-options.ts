@@ -4,15 +4,21 @@
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { ComparedSetting, OptionName } from '../benchmarking/engine/options/arguments.ts';
-import {
-  benchDefaults,
-  parseSeconds,
-  simDefaults,
-} from '../benchmarking/engine/options/defaults.ts';
+import { benchDefaults, parseSeconds } from '../benchmarking/engine/options/defaults.ts';
 import { parseSlo } from '../benchmarking/engine/options/objective.ts';
 import { durationSeconds } from '../terminal/duration.ts';
 import { addClusterOptions, addValue, integer } from '../terminal/options.ts';
 import { parseComparison } from './bench-compare.ts';
+
+/** The defaults of `ringlet sim --workload`. Few records make operations collide, and a low rate keeps a seed short. */
+export const simDefaults = {
+  seeds: 100,
+  seconds: 20,
+  clients: 4,
+  target: 40,
+  records: 10,
+  shrinkSeconds: 120,
+} as const;
 
 /** Returns a parser for percentages. The sign is required, because `0.1` could mean 0.1% or 10%. */
 function percentage(max: number): (text: string) => number {

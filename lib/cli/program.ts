@@ -7,7 +7,6 @@
 import { type Command, CommanderError, Help, Option } from 'commander';
 import { applyHeapLimit } from '../../workers/system/heap-limit.ts';
 import { packageVersion } from '../../workers/system/version.ts';
-import { simDefaults } from '../benchmarking/engine/options/defaults.ts';
 import { experiments } from '../benchmarking/paper/experiments.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
 import { durationMs, durationSeconds } from '../terminal/duration.ts';
@@ -44,7 +43,7 @@ import type { Terminal } from '../terminal/with-cluster.ts';
 import { addLocationOption, addZonesOption } from '../terminal/zones.ts';
 import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../testing/serve/ports.ts';
 import { benchHelp } from './bench-help.ts';
-import { addBenchOptions, addModuleSearchOptions } from './bench-options.ts';
+import { addBenchOptions, addModuleSearchOptions, simDefaults } from './bench-options.ts';
 import * as help from './help.ts';
 
 /**

@@ -5,11 +5,11 @@
  */
 import { availableParallelism } from 'node:os';
 import type { BenchArguments } from '../benchmarking/engine/options/arguments.ts';
-import { simDefaults } from '../benchmarking/engine/options/defaults.ts';
 import { checkReportFile } from '../benchmarking/engine/report/file.ts';
 import { parseChanges, planOf } from '../sim/internal.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
+import { simDefaults } from './bench-options.ts';
 import { DEFAULT_SEED_COUNT } from './help.ts';
 
 /** The options of `ringlet sim`, as parsed by Commander. */

@@ -138,3 +138,15 @@ test.serial('all outputs give the times, the rate and the event of a backlog', a
   const slo = await run([...words, '--slo', 'p50<1h', '--max-errors', '50%']);
   t.like(slo, { status: 1, slo: { steps: [{ failures: ['rate'] }] } });
 });
+
+test.serial(
+  'a freeze of all nodes is a backlog of the store for as long as it lasts',
+  async (t) => {
+    const load = '-P workloada --records 100 --warmup 0 --no-cache --target 100 --duration 18s';
+    for (const endSeconds of [9, 15]) {
+      const frozen = await simulate(load, '5s freeze a,b,c,d,e', `${endSeconds}s thaw a,b,c,d,e`);
+      t.is(frozen.backlogs.length, 1);
+      t.like(frozen, { bottleneck: null, fellBehind: { atSeconds: 5, endSeconds } });
+    }
+  },
+);

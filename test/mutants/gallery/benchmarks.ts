@@ -47,8 +47,8 @@ export const benchmarkMutants: readonly Mutant[] = [
     changes: [
       {
         file: `${verdicts}/growth.ts`,
-        replace: 'change = rateChangeIn(flow, from, to)',
-        by: 'change = null',
+        replace: 'score > highest && ',
+        by: 'false && ',
       },
     ],
     test: { file: changes, title: 'falls twice' },
@@ -87,6 +87,26 @@ export const benchmarkMutants: readonly Mutant[] = [
       { file: `${run}/account.ts`, replace: '0, this.scheduled(slot, slot + 1))', by: '0, 0)' },
     ],
     test: { file: changes, title: 'kept from starting' },
+  },
+  {
+    id: 'stall-starts-late',
+    bug: 'the operations that time out in a stall are left out of its backlog',
+    checkers: ['test'],
+    changes: [{ file: `${run}/account.ts`, replace: 'isStalled || ', by: '' }],
+    test: { file: 'test/cli/bench-verdicts.test.ts', title: 'a freeze of all nodes' },
+  },
+  {
+    id: 'freeze-blames-window',
+    bug: 'the client is blamed for the backlog of frozen nodes',
+    checkers: ['test'],
+    changes: [
+      {
+        file: `${verdicts}/bottleneck.ts`,
+        replace: 'errors < notable && isIdle',
+        by: 'errors < notable && hasRoom',
+      },
+    ],
+    test: { file: 'test/cli/bench-verdicts.test.ts', title: 'a freeze of all nodes' },
   },
   {
     id: 'timeouts-hide-overload',

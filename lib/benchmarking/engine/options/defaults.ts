@@ -18,13 +18,3 @@ export const benchDefaults = {
 
 /** Parses a warm-up period or the time of an event into seconds. */
 export const parseSeconds: (text: string) => number = durationSeconds('0s', '1000h');
-
-/** The defaults of `ringlet sim --workload`. Few records make operations collide, and a low rate keeps a seed short. */
-export const simDefaults = {
-  seeds: 100,
-  seconds: 20,
-  clients: 4,
-  target: 40,
-  records: 10,
-  shrinkSeconds: 120,
-} as const;

@@ -63,14 +63,17 @@ export class Counts {
   }
 }
 
-/** The operations of one type. Those that failed for another reason than an overload are left out. */
+/** The operations of one type. Those that failed for another reason than an overload or a stall are left out. */
 export interface Ledger {
   /** The successful operations, by the slot in which they were due and in which they ended. */
   readonly due: Counts;
   readonly succeeded: Counts;
-  /** The operations that an overload has rejected, timed out or never started, by the slot in which they were due. */
+  /** The operations that were rejected, timed out or never started, by the slot in which they were due. */
   readonly shed: Counts;
   shortestMs: number;
+  lastSuccessMs: number;
+  /** The highest sum of a success's end and its latency. It is ahead of the last success by the recent latency. */
+  queuedUntilMs: number;
 }
 
 export class Account {
@@ -84,9 +87,6 @@ export class Account {
   slotCount: number;
   private readonly inTime: Counts;
   private readonly finished: Counts;
-  private lastSuccessMs = 0;
-  /** The highest sum of a success's end and its latency. It is ahead of the last success by the recent latency. */
-  private queuedUntilMs = 0;
 
   constructor(curve: LoadCurve, lengthMs: number, events: readonly EventReport[] = []) {
     const count = Math.max(Math.min(SLOTS.countMin, lengthMs), lengthMs / SLOTS.msMax);
@@ -104,14 +104,15 @@ export class Account {
     const due = Math.min(this.slotCount - 1, this.slotOf(endMs - latencyMs));
     this.finished.add(end, end - due);
     if (errorCode !== null) {
-      // A timeout shows an overload only if successful operations have waited too. Otherwise, it shows an outage.
-      const isQueued = this.queuedUntilMs - this.lastSuccessMs >= latencyMs / 2;
+      // If other operations of its type have succeeded without waiting, a timeout shows a partial outage instead.
+      const isStalled = ledger.lastSuccessMs <= endMs - latencyMs;
+      const isQueued = isStalled || ledger.queuedUntilMs - ledger.lastSuccessMs >= latencyMs / 2;
       const shedding = isQueued ? /OVERLOAD|THROTTL|TIMEOUT|ABORT/i : /OVERLOAD|THROTTL/i;
       if (shedding.test(errorCode)) ledger.shed.add(due);
       return;
     }
-    this.lastSuccessMs = endMs;
-    this.queuedUntilMs = Math.max(this.queuedUntilMs, endMs + latencyMs);
+    ledger.lastSuccessMs = endMs;
+    ledger.queuedUntilMs = Math.max(ledger.queuedUntilMs, endMs + latencyMs);
     ledger.shortestMs = Math.min(ledger.shortestMs, latencyMs);
     ledger.due.add(due, end - due);
     ledger.succeeded.add(end, end - due);
@@ -171,7 +172,8 @@ export class Account {
     if (!this.ledgers.has(kind)) {
       const [due, shed] = [new Counts(), new Counts()];
       const succeeded = new Counts(PAUSE_MS_MAX / this.slotMs);
-      this.ledgers.set(kind, { due, succeeded, shed, shortestMs: Number.POSITIVE_INFINITY });
+      const times = { shortestMs: Number.POSITIVE_INFINITY, lastSuccessMs: 0, queuedUntilMs: 0 };
+      this.ledgers.set(kind, { due, succeeded, shed, ...times });
     }
     return this.ledgers.get(kind)!;
   }

@@ -57,12 +57,14 @@ export function bottleneckOf(evidence: Evidence): Bottleneck | null {
     return errors < notable && hasRoom ? 'clients' : null;
   }
   if (backlog === undefined) return null;
-  if (heldBack > notable) return hasRoom ? 'clients' : null;
+  // After a fault, nodes can be idle because they are frozen or wait for their disks.
+  const isIdle = hasRoom && (backlog.event === null || /^\S+ rate [^;]*$/.test(backlog.event));
+  if (heldBack > notable) return isIdle ? 'clients' : null;
   // SQLite and nodes without a worker thread run on the generator's thread, so they delay the starts themselves.
   const sharesThread = target.isInProcess && !target.cluster?.threads;
   if (measurement.hasStartedLate && !sharesThread) return 'generator';
   const isQueued = before && after && after.queued - before.queued > notable;
-  return isQueued && errors < notable && hasRoom ? 'window' : null;
+  return isQueued && errors < notable && isIdle ? 'window' : null;
 }
 
 /** Returns true if the nodes were measured, and show no sign of being saturated. */

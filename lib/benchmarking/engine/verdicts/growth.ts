@@ -63,7 +63,8 @@ function judgeRise(flow: Flow, from: number, to: number): Growth[] {
   const { slotMs, slotCount } = flow.account;
   const lengthMs = (to - from) * slotMs;
   if (lengthMs < INTERVAL_MS_MIN && to - from < slotCount / 2) return [];
-  const change = rateChangeIn(flow, from, to);
+  // A dip in the middle leaves both sides of any split alike, but it shows in the first half.
+  const change = rateChangeIn(flow, from, to) ?? rateChangeIn(flow, from, (from + to) >> 1);
   const parts =
     change === null ? [] : [...growthsIn(flow, from, change), ...growthsIn(flow, change, to)];
   if (parts.length > 0) return parts;
