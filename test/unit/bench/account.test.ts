@@ -235,3 +235,12 @@ test('the verdict on a spike does not depend on the length of the run', (t) => {
     );
   }
 });
+
+test('a run of a few slots gets a verdict, and so does one whose slots last for seconds', (t) => {
+  for (const seconds of [0.001, 0.002, 0.003])
+    t.is(judge([[0, 10_000]], seconds, null, (ms) => ({ latencyMs: 2 * ms })).fellBehind, null);
+  const { backlogs } = judge([[0, 0.01]], 200_000, null, (dueMs) => ({
+    latencyMs: dueMs % 200_000 === 0 ? 1 : 4000,
+  }));
+  t.deepEqual(backlogs, []);
+});

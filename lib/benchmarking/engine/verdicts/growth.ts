@@ -157,7 +157,7 @@ function noiseLimitOf(flow: Flow, from: number, to: number): number {
 
 /** Estimates the standard deviation of a count. It uses the differences of adjacent blocks, so a trend is no noise. */
 function noiseOf(from: number, to: number, countOf: (from: number, to: number) => number): number {
-  const size = Math.ceil((to - from) / NOISE.blockCount);
+  const size = Math.max(1, Math.ceil((to - from) / NOISE.blockCount));
   let [squares, count] = [0, 0];
   for (let slot = from + size; slot + size <= to; slot += size, count++)
     squares += (countOf(slot, slot + size) - countOf(slot - size, slot)) ** 2;
