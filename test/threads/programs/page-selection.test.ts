@@ -65,6 +65,33 @@ testWithBrowser(
   },
 );
 
+testWithBrowser('web UI: a map stays in the menu once it has received an item', async (t) => {
+  const user = await openKeys(t, { nodes: 1 }, (cluster) => cluster.map('first').set('k', 1));
+  const leave = async (): Promise<void> => {
+    await user.choose('#store', 'map first');
+    await user.sees('#store', /^firstsecond$/);
+    await user.choose('#store', 'map second');
+    await user.sees('.item-key', /^tea$/);
+  };
+  await user.sees('.item-key', /^k$/);
+  await user.click('#new-store');
+  await user.type('[aria-label=Name]', 'second');
+  await user.click('#store-form button');
+  await addItem(user, 'tea', '1');
+  await leave();
+
+  // The cluster does not list the map between the deletion and the undo.
+  await user.click('.item');
+  await user.click('.editor button', 'Delete');
+  await user.sees('.removed', /was deleted/);
+  const release = await user.delay('listStores', () => user.click('[title=Reload]'));
+  await release();
+  await user.click('.undo');
+  await user.sees('.item-key', /^tea$/);
+  await leave();
+  t.is(await user.text('#store'), 'firstsecond');
+});
+
 testWithBrowser(
   'web UI: a map stays selected without its last item, and Undo runs once',
   async (t) => {

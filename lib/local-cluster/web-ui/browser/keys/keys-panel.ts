@@ -88,8 +88,13 @@ export function createKeysPanel(
     choice.value = idOf(selected!.store);
   };
   const select = (store: StoreName): StoreView => {
+    // The store may have received its first item, and must then stay in the menu after the user leaves it.
+    const onChanged = (): void => {
+      if (!listed.some((one) => idOf(one) === idOf(store))) readStores();
+    };
     if (selected?.hasUnsavedWork) unsaved.set(idOf(selected.store), selected);
-    selected = unsaved.get(idOf(store)) ?? createStoreView(source, store, () => add.focus());
+    selected =
+      unsaved.get(idOf(store)) ?? createStoreView(source, store, () => add.focus(), onChanged);
     unsaved.delete(idOf(store));
     isPlaceholder = false;
     setText(status, '');

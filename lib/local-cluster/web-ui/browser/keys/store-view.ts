@@ -33,11 +33,15 @@ export interface StoreView {
   add(): void;
 }
 
-/** @param onAddClosed Called when the editor of a new item closes while it has the focus. */
+/**
+ * @param onAddClosed Called when the editor of a new item closes while it has the focus.
+ * @param onChanged Called after an item was added, and after an edit, a deletion or an undo has ended.
+ */
 export function createStoreView(
   source: ViewSource,
   store: StoreName,
   onAddClosed: () => void,
+  onChanged: () => void,
 ): StoreView {
   const pageRequest = new LatestRequest();
   const addRequest = new LatestRequest();
@@ -56,6 +60,7 @@ export function createStoreView(
   const list = createItemList(source, store, (wasListed) => {
     // A page that is in flight can predate the change.
     if (pageRequest.isPending || !wasListed) read(null);
+    onChanged();
   });
   const more = createButton('Show more', () => read(page.next), { id: 'more-items', hidden: '' });
   const element = html(
@@ -116,6 +121,7 @@ export function createStoreView(
     const onSaved = (): void => {
       close();
       read(null);
+      onChanged();
     };
     newEditor = createItemEditor(source, {
       store,
