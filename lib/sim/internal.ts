@@ -38,7 +38,6 @@ export {
 } from '../core/protocol/messages.ts';
 export { PARTITION_COUNT_MAX, placePartitions } from '../core/ring/placement.ts';
 export { PreferenceLists } from '../core/ring/preference-lists.ts';
-export { roundShares } from '../core/ring/quota.ts';
 export { createMembers, createRing, partitionOf, type Ring } from '../core/ring/ring.ts';
 export { applyChanges, type RingChange } from '../core/ring/ring-change.ts';
 export { countNear } from '../core/ring/spacing.ts';
