@@ -42,6 +42,7 @@ export {
 } from './directory/backup-target.ts';
 export { probeCluster, searchCluster } from './directory/cluster-search.ts';
 export { checkMounted } from './directory/directory-layout.ts';
+export { findOwner } from './directory/directory-lock.ts';
 export {
   CLUSTER_FILE,
   checkDirectory,

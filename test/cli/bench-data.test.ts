@@ -1,15 +1,26 @@
 /** `ringlet bench --data` measures a copy of a directory that has data, unless `--disposable` is given. */
+import { hash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { Readable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import { bytes, Cluster } from '../../lib/index.ts';
 import { runCommand } from '../helpers/command/command.ts';
+import { unpackCluster } from '../helpers/migration/archived-cluster.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
 const WIPE = ['--at', '0s wipe b'];
 const COPY = /runs on a temporary copy/;
 const TEA = Buffer.from('tea');
+
+/** Returns a digest of each file in a directory, by its relative path. */
+function digestsOf(directory: string): Record<string, string> {
+  const digests = fs.readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => {
+    const file = path.join(directory, name);
+    return [name, fs.statSync(file).isFile() ? hash('sha256', fs.readFileSync(file)) : ''];
+  });
+  return Object.fromEntries(digests);
+}
 
 function fixture(t: ExecutionContext) {
   t.timeout(300_000);
@@ -64,7 +75,7 @@ test.serial('modules and timelines run on a copy of application data', async (t)
   }
   t.is((await bench(...module(`${clear} throw new Error('broken');`))).status, 2);
   t.deepEqual(await contents(), before);
-  t.notRegex(fs.readdirSync(dataDir).join(), /benchmark/);
+  t.notRegex(fs.readdirSync(dataDir).join(), /ringlet-/);
 });
 
 for (const [api, table, flags] of [
@@ -101,6 +112,23 @@ test.serial('a new directory keeps its records, and only --disposable changes th
   t.is(inPlace.status, 0, inPlace.stderr);
   t.notRegex(inPlace.stderr, COPY);
   t.notDeepEqual(await contents(), loaded);
+});
+
+test.serial('the files of an earlier release stay unchanged', async (t) => {
+  const { dataDir, bench, module } = fixture(t);
+  unpackCluster(dataDir, 6);
+  const before = digestsOf(dataDir);
+  const check = `if (!await cluster.map('teas').has('1')) throw new Error('no data');`;
+  const { status, stderr } = await bench(...module(check));
+  t.is(status, 0, stderr);
+  t.deepEqual(digestsOf(dataDir), before);
+});
+
+test.serial('a directory that an application has open is rejected', async (t) => {
+  const { open, bench } = fixture(t);
+  const { status, stderr } = await open(() => bench());
+  t.is(status, 2, stderr);
+  t.regex(stderr, /is in use/);
 });
 
 test.serial('a comparison protects application data in the directory of each side', async (t) => {

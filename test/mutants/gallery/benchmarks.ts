@@ -161,7 +161,7 @@ export const benchmarkMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/benchmarking/engine/targets/data-directory.ts',
-        replace: '{ ...options, dataDir: copy }',
+        replace: '{ ...options, dataDir: copy.path }',
         by: 'options',
       },
     ],
