@@ -13,7 +13,7 @@ import {
   type WorkCounts,
 } from '../../../core/base/work-counts.ts';
 import { Cluster } from '../../../index.ts';
-import { apiOf, type Method } from '../workloads/module/calls.ts';
+import { apiOf, interceptMethod } from '../workloads/module/calls.ts';
 import { settleJobs } from '../workloads/module/job-workers.ts';
 
 const WAIT_MS_MAX = 5000;
@@ -54,20 +54,18 @@ export class IndirectWork {
   }
 
   private instrument(prototype: object, name: string): void {
-    const method: Method = Reflect.get(prototype, name);
     const track = <Result>(call: Promise<Result>): Promise<Result> => {
       this.pendingCount++;
       return call.finally(() => this.pendingCount--);
     };
-    const value: Method = function (...args) {
-      const returned = method.apply(this, args);
+    interceptMethod(prototype, name, (_, call) => {
+      const returned = call();
       if (currentMeter() === undefined) return returned;
       if ('then' in returned) return track(returned);
       if (typeof returned.next !== 'function') return returned;
       const next = returned.next.bind(returned);
       returned.next = () => track(next());
       return returned;
-    };
-    Object.defineProperty(prototype, name, { value, writable: true, configurable: true });
+    });
   }
 }

@@ -232,10 +232,20 @@ export function apiOf(cluster: Cluster): [object, Record<string, Counter>][] {
   ];
 }
 
-export type Method = (
-  this: Collection,
-  ...args: unknown[]
-) => Promise<unknown> | AsyncGenerator<unknown>;
+type Method = (this: Collection, ...args: unknown[]) => Promise<unknown> | AsyncGenerator<unknown>;
+
+/** Replaces a method with one that calls `around`, which decides whether and when the original runs. */
+export function interceptMethod(
+  prototype: object,
+  name: string,
+  around: (target: object, call: () => ReturnType<Method>) => unknown,
+): void {
+  const method: Method = Reflect.get(prototype, name);
+  function value(this: Collection, ...args: unknown[]): unknown {
+    return around(this, () => method.apply(this, args));
+  }
+  Object.defineProperty(prototype, name, { value, writable: true, configurable: true });
+}
 
 function instrument(prototype: object, counters: Record<string, Counter>): void {
   for (const [name, count] of Object.entries(counters)) {

@@ -13,10 +13,8 @@ import { Cluster, type ClusterOptions } from '../../../../index.ts';
 import type { Trigger } from '../../../../scenarios/fault.ts';
 import type { VirtualLoop } from '../../../../virtual-host/virtual-loop.ts';
 import { VirtualProcess } from '../../../../virtual-host/virtual-process.ts';
-import { apiOf } from '../module/calls.ts';
+import { apiOf, interceptMethod } from '../module/calls.ts';
 import { misuseError, simulation } from './current.ts';
-
-type Method = (this: object, ...args: unknown[]) => unknown;
 
 interface PendingFault extends Trigger {
   strike(): void;
@@ -182,17 +180,4 @@ function checkOpener(target: object, running: InstanceProcess | undefined): void
   throw misuseError(
     `${user} used a cluster, map, bucket or queue that was opened ${origin}. Each process needs its own, so open it in \`start\`, in a file from \`load()\`, or from the \`cluster\` that the function receives.`,
   );
-}
-
-/** Replaces a method with one that calls `around`, which decides whether and when the original runs. */
-function interceptMethod(
-  prototype: object,
-  name: string,
-  around: (target: object, call: () => unknown) => unknown,
-): void {
-  const method: Method = Reflect.get(prototype, name);
-  const value: Method = function (...args) {
-    return around(this, () => method.apply(this, args));
-  };
-  Object.defineProperty(prototype, name, { value, writable: true, configurable: true });
 }
