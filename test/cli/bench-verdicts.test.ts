@@ -1,6 +1,7 @@
 /** The verdicts of `ringlet bench` on simulated nodes with a known capacity. */
 import fs from 'node:fs';
 import test from 'ava';
+import type { TimelinePhase } from '../../lib/benchmarking/engine/run/timeline/phases.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { at, filesOf, run } from '../helpers/command/search.ts';
 
@@ -112,10 +113,19 @@ test.serial('all outputs give the times, the rate and the event of a backlog', a
   const report = `${file}.html`;
   const events = ['6s slow-disk a,b,c 50ms', '10s slow-disk a,b,c 0', '16s slow-disk a,b,c 100ms'];
   const words = [...wordsOf('--nodes 3 --target 50 --duration 20s', events), '--workload', file];
-  const { backlogs, fellBehind, status } = await run(words);
+  const { backlogs, fellBehind, status, timeline } = await run(words);
   t.is(status, 0);
   t.is(backlogs.length, 2);
   t.deepEqual(fellBehind, backlogs[0]);
+  t.deepEqual(
+    timeline.phases.map((phase: TimelinePhase) => [phase.backlogs, phase.fellBehind]),
+    [
+      [[], null],
+      [[backlogs[0]], backlogs[0]],
+      [[], null],
+      [[backlogs[1]], backlogs[1]],
+    ],
+  );
   const truths = [
     { atSeconds: 6, endSeconds: 10, rate: 1000 / 51, event: events[0] },
     { atSeconds: 16, endSeconds: 20, rate: 1000 / 101, event: events[2] },

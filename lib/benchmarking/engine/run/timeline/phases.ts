@@ -9,6 +9,7 @@ import { type BenchPlan, capacityOf } from '../../plan/plan.ts';
 import { NodeLoad } from '../../workloads/probes/node-load.ts';
 import type { Sample } from '../../workloads/task.ts';
 import {
+  type Backlog,
   type ClusterSample,
   Measurement,
   type PhaseReport,
@@ -122,12 +123,14 @@ export class PhaseRecorder {
   endRun(
     seconds: number,
     offeredOf: (start: number, end: number) => number | null,
+    backlogs: readonly Backlog[],
   ): Promise<TimelinePhase[]> {
     this.hasEnded = true;
     const ends = [...this.phases.slice(1).map(({ start }) => start), this.boundaryAt(seconds)];
     return Promise.all(
       this.phases.map(async (phase, index) => ({
         ...(await this.reportOf(phase, ends[index]!)),
+        ...backlogsBetween(backlogs, phase.start.seconds, ends[index]!.seconds),
         offeredPerSecond: offeredOf(phase.start.seconds, ends[index]!.seconds),
       })),
     );
@@ -181,4 +184,12 @@ export class PhaseRecorder {
     };
     this.rebalancings.push(report());
   }
+}
+
+/** Returns the intervals of the run's backlog that overlap a phase by more than the error of their ends. */
+function backlogsBetween(all: readonly Backlog[], start: number, end: number) {
+  const backlogs = all.filter(
+    (one) => Math.min(one.endSeconds, end) - Math.max(one.atSeconds, start) >= SAME_PHASE_SECONDS,
+  );
+  return { backlogs, fellBehind: backlogs[0] ?? null };
 }

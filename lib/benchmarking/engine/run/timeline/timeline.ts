@@ -142,7 +142,7 @@ export class Timeline {
       ended.abort();
     });
     series.finish(measurement.seconds);
-    this.phases = await recorder.endRun(measurement.seconds, offeredOf);
+    this.phases = await recorder.endRun(measurement.seconds, offeredOf, measurement.backlogs);
     // Only an interrupt rejects here, and the partial results must still be reported.
     await untilAborted(playing, session.signal).catch(() => {});
     return measurement;
