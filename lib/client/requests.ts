@@ -382,9 +382,10 @@ export class ClientRequests {
     if (nodes.health.delayOf(source, nowMs) < SLOW_WRITER_MS)
       nodes.health.onIsolated(source, nowMs);
     const request = this.table.get(requestId);
-    if (request === null || request.coordinator !== source) return;
-    if (request.delayedReply !== null) return;
-    this.retries.onStalled(request, made, nowMs);
+    if (request === null || request.delayedReply !== null) return;
+    if (request.coordinator === source) this.retries.onStalled(request, made, nowMs);
+    // The client may have hedged just before the report, and the next coordinator would take as long to make its own.
+    else if (!request.earlier.includes(source)) return;
     this.stalled.onReport(request, nowMs);
     this.sendQueued();
   }

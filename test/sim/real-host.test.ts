@@ -55,6 +55,13 @@ test.serial('listings leave their window soon after two nodes have frozen', asyn
   t.is((await runHostSeed(475, {}, ['I37'])).violation, null);
 });
 
+test.serial(
+  'writes leave the send window if their coordinator reports a split after a hedge',
+  async (t) => {
+    t.is((await runHostSeed(347, {}, ['I37'])).violation, null);
+  },
+);
+
 test.serial('a burst on one job fails with its first call while the host is frozen', async (t) => {
   t.is((await runHostSeed(449, {}, ['I38'])).violation, null);
 });

@@ -71,6 +71,16 @@ export const callMutants: readonly Mutant[] = [
     ],
   ),
   detectedIn('sim/real-host')(
+    'report-after-hedge-is-ignored',
+    'writes without a quorum fill the send window until their second coordinator reports that too',
+    'reports a split after a hedge',
+    [
+      'lib/client/requests.ts',
+      'else if (!request.earlier.includes(source)) return;',
+      'else return;',
+    ],
+  ),
+  detectedIn('sim/real-host')(
     'each-step-queues-for-two-timeouts',
     'each step of updateMany waits in the queue for two timeouts while the host is frozen',
     'a bulk call that queues twice',
