@@ -20,6 +20,12 @@ const collections = detectedIn('property/map/key-collections');
 const checker = detectedIn('unit/sim/serial-expiry');
 
 export const isolationEdgeMutants: readonly Mutant[] = [
+  detectedIn('sim/isolation/transactions')(
+    'item-of-staged-entry-is-not-validated',
+    'a transaction overwrites a later write of an item that it has found through a staged index entry',
+    'whose staged entry it has seen',
+    [session, 'seen !== undefined && seen.afterMs !== ABSENT_MS', 'false'],
+  ),
   own(
     'loop-meets-own-writes',
     'a loop in a transaction sees the writes of its body',

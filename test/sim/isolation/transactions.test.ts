@@ -2,6 +2,7 @@
 import test from 'ava';
 import type { Transaction } from '../../../lib/index.ts';
 import { onceOutside, openRows } from '../../helpers/isolation/simulated-rows.ts';
+import { openTuned, readPaths } from '../../helpers/isolation/tuned-cluster.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 
 test('a transaction sees its own writes in ranges and indexes, and clears a range', async (t) => {
@@ -256,6 +257,30 @@ test('a loop and the wait for unawaited calls take no virtual time', async (t) =
   });
   t.true(cluster.nowMs - startMs < 100);
 });
+
+for (const [path, tuning] of readPaths)
+  test(`a query conflicts with a later write of an item whose staged entry it has seen (${path})`, async (t) => {
+    const { cluster, delays, outside, attemptsOf, run } = openTuned(tuning);
+    const map = cluster.map<{ color: string; n: number }>('m', { indexes: { color: 'color' } });
+    await run(async () => {
+      await map.set('a', { color: 'blue', n: 0 });
+      const writes: Promise<unknown>[] = [];
+      await attemptsOf(async (tx, attempt) => {
+        const red = (await tx.map(map).page({ index: 'color', equals: 'red' })).items[0]?.value;
+        await tx
+          .map(map)
+          .set(red === undefined ? 'b' : 'a', { color: 'red', n: (red?.n ?? 0) + 1 });
+        if (attempt > 2) return;
+        delays.request = () => 500;
+        // The second write of an attempt stays staged behind the first, so no node has its entry.
+        for (const color of attempt === 1 ? ['green', 'red'] : ['red'])
+          writes.push(outside(() => map.update('a', (old) => ({ color, n: old!.n + 10 }))));
+        await cluster.sleep(50);
+      });
+      await Promise.all(writes);
+      t.deepEqual(await map.get('a'), { color: 'red', n: 31 });
+    });
+  });
 
 test('a query conflicts with an item that was added while its index was removed', async (t) => {
   const { cluster, rows, numbers, run } = openRows();
