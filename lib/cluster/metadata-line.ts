@@ -20,12 +20,9 @@ import {
   keyTypeOfSignature,
   signatureOf,
 } from '../maps/contract/format/key-type.ts';
-import { indexLevelOf, type WantedIndex } from '../maps/contract/format/map-index.ts';
+import type { WantedIndex } from '../maps/contract/format/map-index.ts';
 
-/**
- * The newest version of the format. Raise it if an earlier release would misread a full export. The version
- * of an export is 4 if a map has a key type, and otherwise 1 plus its `IndexLevel`.
- */
+/** Raise this version if an earlier release would misread a full export. */
 const EXPORT_FORMAT = 4;
 
 export const JSON_CODEC: string = json().name;
@@ -53,12 +50,7 @@ export interface DefinitionMembers {
   readonly keyType?: KeyType | undefined;
 }
 
-/** @param maps The definitions of all exported maps. */
-export function formatBeginLine(maps: readonly MapDefinitions[]): string {
-  const level = indexLevelOf({ indexes: maps.flatMap(({ indexes }) => indexes) });
-  const format = maps.some(({ keyType }) => keyType !== undefined) ? EXPORT_FORMAT : 1 + level;
-  return `{"export":"begin","format":${format}}`;
-}
+export const BEGIN_LINE: string = `{"export":"begin","format":${EXPORT_FORMAT}}`;
 
 const END_LINE_START = '{"export":"end",';
 

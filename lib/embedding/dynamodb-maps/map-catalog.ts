@@ -26,13 +26,11 @@ import {
   keyTypeOfSignature,
   signatureOf,
 } from '../../maps/contract/format/key-type.ts';
+import { type DeclaredIndexes, hasUniqueIndex } from '../../maps/contract/format/map-index.ts';
 import {
-  type DeclaredIndexes,
-  hasNestedPath,
-  hasUniqueIndex,
-  indexLevelOf,
-  withNestedIndexesReplaced,
-} from '../../maps/contract/format/map-index.ts';
+  decodeDefinitions,
+  encodeDefinitions,
+} from '../../maps/contract/format/stored-definitions.ts';
 import { IndexRemovals, isInForce } from '../../maps/contract/store/constraints.ts';
 import type { ItemScan } from '../../maps/contract/store/item-reads.ts';
 import { withoutQueueSuffix } from '../../maps/contract/store/queue-maps.ts';
@@ -92,24 +90,11 @@ export const catalogScan: ItemScan = {
 /** The maximum number of cached records. Some applications create a map for each customer. */
 const KNOWN_COUNT_MAX = 10_000;
 
-/**
- * The prefix of a map's catalog record if the map's writers must check archived tombstones. The
- * prefix locks out running processes that know only format 1. They cannot parse the record, so
- * their writes to the map fail instead of skipping the check.
- */
-const GUARDED_PREFIX = 'Format 2: ';
-
-/** The prefix for each `IndexLevel`. It likewise locks out the processes of earlier formats. */
-const INDEX_PREFIXES = ['', 'Format 4: ', 'Format 5: '];
-
-/** The prefix if an index has a nested path. In a record without it, such an index must be rebuilt. */
-const NESTED_PREFIX = 'Format 6: ';
+/** The format of the records. A running process of an earlier format cannot parse them, so its writes to the map fail. */
+const RECORD_FORMAT = 6;
 
 /** The largest difference between the clocks of two processes that the table accepts. */
 const CLOCK_SKEW_MS = 120_000;
-
-const encoder = new TextEncoder();
-const decoder = new TextDecoder();
 
 /**
  * Reads, caches and updates catalog records. Methods take a map's name as it is encoded in record
@@ -266,7 +251,7 @@ export class MapCatalog {
         await records.getIsolated([location], call);
         if (!records.hasTransactions) throw uniqueUnsupportedError();
       }
-      const value = encode(map);
+      const value = encodeDefinitions(map, RECORD_FORMAT);
       const record = records.next(before, { value, expiresMs: NO_EXPIRY });
       before = await records.put({ location, before, record }, call);
     }
@@ -283,18 +268,6 @@ export function withKeyType(map: MapRecord, keyType: KeySignature | null): MapRe
   return { ...map, keyType: keyType === null ? undefined : keyTypeOfSignature(keyType) };
 }
 
-function encode(map: MapRecord): Uint8Array {
-  const guarded = map.archivesFromMs === undefined ? '' : GUARDED_PREFIX;
-  const prefix = map.indexes.some(hasNestedPath)
-    ? NESTED_PREFIX
-    : INDEX_PREFIXES[indexLevelOf(map)];
-  return encoder.encode((prefix || guarded) + JSON.stringify(map));
-}
-
 function decode(value: Uint8Array): MapRecord {
-  const text = decoder.decode(value);
-  const prefixes = [...INDEX_PREFIXES, GUARDED_PREFIX, NESTED_PREFIX];
-  const prefix = prefixes.findLast((one) => text.startsWith(one))!;
-  const stored: MapRecord = JSON.parse(text.slice(prefix.length));
-  return prefix === NESTED_PREFIX ? stored : withNestedIndexesReplaced(stored);
+  return decodeDefinitions<MapRecord>(value, RECORD_FORMAT);
 }

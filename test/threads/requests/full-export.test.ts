@@ -40,7 +40,7 @@ test('a plain export has only keys and restores their indexes, and a full one ad
     t.deepEqual(await listOf(map.keys({ index: 'age' })), ['bob', 'ann']);
 
   t.deepEqual(await listOf(source.export({ maps: ['empty'], full: true })), [
-    '{"export":"begin","format":1}',
+    '{"export":"begin","format":4}',
     '{"map":"empty","indexes":{"age":["age"]}}',
     '{"export":"end","lineCount":1}',
   ]);

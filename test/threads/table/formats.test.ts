@@ -80,13 +80,13 @@ test('a failed index in a table of format 3 is rebuilt after its item was delete
   t.deepEqual(await listOf(teas.keys({ index: 'origin' })), ['assam']);
 });
 
-test('the record of a map with a unique index is not plain JSON', async (t) => {
+test('the record of a map has the current format, whatever its indexes are', async (t) => {
   await using store = await storeOn(server, 'constrained');
   await store.map('plain', { indexes: { email: 'email' } }).set('ann', { email: 'a' });
   const indexes = { email: { fields: 'email', unique: true } };
   await store.map('users', { indexes }).set('ann', { email: 'a' });
-  t.regex(await catalogRecordOf(client, 'constrained', 'users'), /^Format 4: \{/);
-  t.regex(await catalogRecordOf(client, 'constrained', 'plain'), /^\{/);
+  t.regex(await catalogRecordOf(client, 'constrained', 'users'), /^Format 6: \{/);
+  t.regex(await catalogRecordOf(client, 'constrained', 'plain'), /^Format 6: \{/);
 });
 
 test('a table of format 4 enforces its complete and its failed unique index', async (t) => {
@@ -104,7 +104,7 @@ test('a table of format 4 enforces its complete and its failed unique index', as
 test('a folded or partial index has the prefix of format 5, whose archive has one', async (t) => {
   await using store = await storeOn(server, 'partial');
   await store.map('m', { indexes: { a: { fields: 'a', where: { b: 1 } } } }).set('k', {});
-  t.regex(await catalogRecordOf(client, 'partial', 'm'), /^Format 5: \{/);
+  t.regex(await catalogRecordOf(client, 'partial', 'm'), /^Format 6: \{/);
 
   await using archive = await openArchive('folded', 5);
   const lines = archive.map('lines', { keyType: ['string', 'number'] });

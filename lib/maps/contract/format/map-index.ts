@@ -128,28 +128,8 @@ export function isSameDefinition(one: WantedIndex, other: WantedIndex): boolean 
   );
 }
 
-/**
- * The newest kind of index in some definitions. Each level has its own format of stored definitions
- * and of exports, because earlier releases would ignore what it adds.
- */
-export const IndexLevel = { plain: 0, unique: 1, foldedOrPartial: 2 } as const;
-export type IndexLevel = (typeof IndexLevel)[keyof typeof IndexLevel];
-
-export function indexLevelOf({
-  indexes,
-  dropped = [],
-}: {
-  readonly indexes: readonly WantedIndex[];
-  readonly dropped?: readonly WantedIndex[];
-}): IndexLevel {
-  // A failed index is among the dropped ones, and is rebuilt from its definition.
-  if ([...indexes, ...dropped].some(({ folded, where }) => folded || where))
-    return IndexLevel.foldedOrPartial;
-  return indexes.some(({ unique }) => unique) ? IndexLevel.unique : IndexLevel.plain;
-}
-
 /** True if a path of an index may lead through an array. Releases up to 0.11.0 omitted such items. */
-export function hasNestedPath(index: WantedIndex): boolean {
+function hasNestedPath(index: WantedIndex): boolean {
   const paths = [...index.fields, ...(index.where ?? []).map(([path]) => path)];
   return !isInternalIndex(index) && paths.some(mayCrossArray);
 }
@@ -189,7 +169,7 @@ export interface DeclaredIndexes {
   readonly dropped: readonly MapIndex[];
   /** Increases when an index needs another check for duplicates, which no running backfill completes. */
   readonly recheckCount?: number;
-  /** The map's number or tuple type. Earlier releases ignore this field. */
+  /** The map's number or tuple type. */
   readonly keyType?: KeyType | undefined;
 }
 
