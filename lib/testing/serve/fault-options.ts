@@ -9,8 +9,8 @@ export interface FaultOptions {
    */
   readonly staleReads?: number | undefined;
   /**
-   * The fraction of requests that fail with `ProvisionedThroughputExceededException`, also on
-   * on-demand tables. The SDK retries them for several seconds unless its `maxAttempts` is 1.
+   * The fraction of requests that fail with `ProvisionedThroughputExceededException`, or with
+   * `ThrottlingException` on an on-demand table. The SDK retries them for several seconds unless its `maxAttempts` is 1.
    */
   readonly throttled?: number | undefined;
   /**

@@ -114,11 +114,11 @@ test.serial('a throttled request is not applied, and its error identifies the ta
       resource: `arn:aws:dynamodb:ddblocal:000000000000:table/${TableName}`,
     },
   ];
-  const name = 'ProvisionedThroughputExceededException';
+  const name = 'ThrottlingException';
   const write = await t.throwsAsync(hasty.send(visit('busy')), { name });
-  t.like(write, { ThrottlingReasons: reason('Write') });
+  t.like(write, { throttlingReasons: reason('Write') });
   const read = await t.throwsAsync(hasty.send(new ScanCommand({ TableName })), { name });
-  t.like(read, { ThrottlingReasons: reason('Read') });
+  t.like(read, { throttlingReasons: reason('Read') });
   // Validation errors take precedence over throttling.
   const mistaken = hasty.send(new PutCommand({ TableName, Item: { name: 'home' } }));
   await t.throwsAsync(mistaken, { name: 'ValidationException' });
@@ -528,10 +528,10 @@ test.serial('fault injection is deterministic for the same sequence of requests'
   const faults = { throttled: 0.3, lostAnswers: 0.3 };
   const outcomes = await visitOften(faults);
   t.deepEqual(await visitOften(faults), outcomes);
-  const names = ['InternalServerError', 'ProvisionedThroughputExceededException', 'visited'];
+  const names = ['InternalServerError', 'ThrottlingException', 'visited'];
   t.deepEqual([...new Set(outcomes)].sort(), names);
   const lostOnly = await visitOften({ lostAnswers: 0.3 });
-  t.false(lostOnly.includes('ProvisionedThroughputExceededException'));
+  t.false(lostOnly.includes('ThrottlingException'));
 });
 
 test.serial(

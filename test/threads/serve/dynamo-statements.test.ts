@@ -452,7 +452,7 @@ test('PartiQL: faults are injected into each statement of a batch independently'
     'faults are drawn once for all reads of a statement',
   );
   await t.throwsAsync(hasty.send(new ExecuteStatementCommand({ Statement })), {
-    name: 'ProvisionedThroughputExceededException',
+    name: 'ThrottlingException',
   });
   const Statements = ['a', 'b'].map((artist) => {
     return { Statement: `INSERT INTO faulty VALUE {'artist': '${artist}'}` };

@@ -271,16 +271,19 @@ async function reserveCapacity(
   }
 }
 
-/**
- * Returns the throttling error for these reasons. For compatibility with earlier releases, the
- * `throttled` fault uses one error type for all tables, although DynamoDB reports a hot partition
- * of an on-demand table with ThrottlingException.
- */
+/** Returns the throttling error for these reasons. Its type depends on the billing mode of the tables. */
 function throttled(reasons: readonly ThrottlingReason[]): DynamoError {
   if (reasons.every(({ reason }) => reason.endsWith('MaxOnDemandThroughputExceeded'))) {
     return new DynamoError(
       'ThrottlingException',
       'Throughput exceeds the maximum OnDemandThroughput configured on table or index',
+      { throttlingReasons: reasons },
+    );
+  }
+  if (reasons.every(({ reason }) => reason.endsWith('KeyRangeThroughputExceeded'))) {
+    return new DynamoError(
+      'ThrottlingException',
+      'Throughput exceeds the current capacity of your table or index. DynamoDB is automatically scaling your table or index so please try again shortly.',
       { throttlingReasons: reasons },
     );
   }
