@@ -16,7 +16,6 @@ export { spaceNames } from '../lib/core/store/keyspace-id.ts';
 export { FatalBackupError } from './backup/follow/fatal-backup-error.ts';
 export { Follower, type FollowerEvent, type PassOutcome } from './backup/follow/follower.ts';
 export { backUpOrRepair } from './backup/online/verified-backup.ts';
-export { writeGuardedCopy } from './backup/restore/guarded-copy.ts';
 export { listBackups, newestOfEachCluster, restoreBackup } from './backup/restore/restore.ts';
 export { isFollowerCopy } from './backup/snapshot/held-source.ts';
 export { backUpSnapshot } from './backup/snapshot/snapshot-backup.ts';

@@ -9,12 +9,10 @@ import {
   deleteOldBackups,
   describeModified,
   findMissingNodes,
-  isFollowerCopy,
   nextBackupPath,
   readUnrepairedNodes,
   removeIfEmpty,
   unrepairedLossError,
-  writeGuardedCopy,
 } from '../../workers/internal.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, errorLine, InputError } from '../terminal/exit.ts';
@@ -50,18 +48,11 @@ export async function backup(
   const { output } = terminal;
   const backupPath = keep === undefined ? target : nextBackupPath(target);
   if (keep !== undefined) checkRetention(backupPath);
-  const write = (to: string) => takeBackup(directory, to, terminal);
-  const written =
-    keep === undefined
-      ? writeGuardedCopy(target, survey.isInUse && !isFollowerCopy(survey.path), write)
-      : write(backupPath);
-  const result = await written.catch((error: unknown) => {
+  const result = await takeBackup(directory, backupPath, terminal).catch((error: unknown) => {
     if (keep !== undefined) removeIfEmpty(backupPath);
     throw error;
   });
-  // Without --keep, the command also restores backups, so the message must suit both directions.
-  const action = keep === undefined ? `Copied the cluster from ${survey.path}` : 'Backed up';
-  output.say(`${action} to ${result.path} (${plural(result.bytes, 'byte')}).`);
+  output.say(`Backed up ${survey.path} to ${result.path} (${plural(result.bytes, 'byte')}).`);
   if (result.path.startsWith(survey.path + path.sep)) {
     output.remark(
       'Warning: The backup is inside the data directory, and would be lost together with it. Move it elsewhere.',
@@ -87,8 +78,7 @@ export async function backup(
     );
   }
   for (const name of modified) output.remark(`Warning: ${describeModified(name)}`);
-  // Scripts for earlier releases check `isExact`, which says that the backup is a consistent snapshot.
-  output.result({ ...result, isExact: true, removed, modified, missingNodes, unrepairedNodes });
+  output.result({ ...result, removed, modified, missingNodes, unrepairedNodes });
   if (error !== null) {
     output.remark(errorLine(error));
     return ExitStatus.Failed;

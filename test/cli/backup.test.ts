@@ -187,48 +187,39 @@ test.serial('no cluster is created in the target of a continuous backup', async 
   });
 });
 
-test.serial('the messages of a restore name its source and its target', async (t) => {
+test.serial('the message of a backup names its source and its target', async (t) => {
   await using cluster = await Cluster.open({ dataDir: quickFolder(t), nodes: 1, threads: 0 });
   const { path: source } = await cluster.backup(quickFolder(t), { keep: 1 });
   const restored = fs.realpathSync(quickFolder(t));
   await backup(source, restored, {}, session);
-  t.true(lines.at(-1)!.startsWith(`Copied the cluster from ${source} to ${restored} (`));
+  t.true(lines.at(-1)!.startsWith(`Backed up ${source} to ${restored} (`));
 });
 
-/** Runs `ringlet backup`, and returns whether it reported a consistent snapshot. */
-async function isBackupExact(source: string, target: string): Promise<boolean> {
-  const results: unknown[] = [];
-  const output = { ...session.output, result: (result: unknown) => void results.push(result) };
-  await backup(source, target, {}, { ...session, output });
-  return (results[0] as { isExact: boolean }).isExact;
-}
+const backUp = (source: string, target: string) => backup(source, target, {}, session);
 
 test.serial('backup and export do not migrate the data of an earlier release [slow]', async (t) => {
   const [source, target] = [unpackCluster(quickFolder(t), 6), quickFolder(t)];
   const before = snapshotOf(source);
-  t.true(await isBackupExact(source, target));
+  t.is(await backUp(source, target), ExitStatus.Ok);
   const file = path.join(quickFolder(t), 'all.jsonl');
   t.is(await exportDirectory(source, file, { bucket: [] }, session), ExitStatus.Ok);
   t.deepEqual(snapshotOf(source), before);
   t.deepEqual(await teasIn(target), archivedItems());
 
   const lock = lockDirectory(fs.realpathSync(source));
-  t.true(await isBackupExact(source, quickFolder(t)).finally(() => lock.close()));
+  t.is(await backUp(source, quickFolder(t)).finally(() => lock.close()), ExitStatus.Ok);
 });
 
-test.serial(
-  'a restore from a continuous backup is reported as a consistent snapshot [slow]',
-  async (t) => {
-    const followed = new FollowedCluster(t, { threads: 0, requestTimeoutMs: 60_000 });
-    await followed.write({ green: 1 });
-    const follower = await followed.follow();
-    const staging = fs.realpathSync(followed.latest);
-    await followed.write({ green: 2 });
-    await follower.pass();
-    const target = quickFolder(t);
-    t.true(await isBackupExact(followed.latest, target));
-    t.deepEqual(await teasIn(target), { green: 2 });
-    // The other copy is not a snapshot while a pass is updating it.
-    await t.throwsAsync(isBackupExact(staging, quickFolder(t)), { message: /staging copy/ });
-  },
-);
+test.serial('a backup of a continuous backup is a consistent snapshot [slow]', async (t) => {
+  const followed = new FollowedCluster(t, { threads: 0, requestTimeoutMs: 60_000 });
+  await followed.write({ green: 1 });
+  const follower = await followed.follow();
+  const staging = fs.realpathSync(followed.latest);
+  await followed.write({ green: 2 });
+  await follower.pass();
+  const target = quickFolder(t);
+  t.is(await backUp(followed.latest, target), ExitStatus.Ok);
+  t.deepEqual(await teasIn(target), { green: 2 });
+  // The other copy is not a snapshot while a pass is updating it.
+  await t.throwsAsync(backUp(staging, quickFolder(t)), { message: /staging copy/ });
+});
