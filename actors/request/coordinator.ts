@@ -46,7 +46,6 @@ export class Coordinator {
     timeoutCount: 0,
     refusedCount: 0,
     fallbackCount: 0,
-    joinedCount: 0,
     sessionSearchCount: 0,
   };
 

@@ -77,8 +77,6 @@ export interface CoordinatorCounters {
    * the key's replica nodes was unreachable.
    */
   fallbackCount: number;
-  /** Always 0, because nodes do not coalesce reads. It remains for compatibility. */
-  joinedCount: number;
   /**
    * The number of reads that had to query additional nodes to guarantee read-your-writes, because
    * the first replicas returned older data than the caller's session had already seen.

@@ -166,7 +166,7 @@ class SpanBuilder {
       target,
       about,
       startMs: timeMs,
-      status: isFirst ? NO_ANSWER : 'asked as well',
+      status: isFirst ? NO_ANSWER : 'hedged',
       hasFailed: isFirst,
       isOpen: isFirst,
     });

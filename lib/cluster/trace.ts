@@ -10,8 +10,8 @@ import { inspect } from '../core/base/console.ts';
 import { emptyWorkCounts, type WorkCounts } from '../core/base/work-counts.ts';
 import { messageOf } from '../core/errors.ts';
 
-/** The status of a read that a cache has served. Released programs may compare with this text. */
-export const CACHE_HIT = 'read directly';
+/** The status of a read that a cache has served. */
+export const CACHE_HIT = 'cache hit';
 
 /**
  * The kind of request that a trace span represents.
@@ -71,7 +71,7 @@ export interface TraceSpan {
    * The outcome of the request: a response status such as `stored`, an error code, or what happened
    * to the message, such as `dropped: partition` or `no answer`.
    *
-   * `asked as well` marks a request that the client also sent to another node. `read directly`
+   * `hedged` marks a request that the client also sent to another node. `cache hit`
    * marks a read that a cache served without a message, and `cached` marks each replica whose cache it used.
    */
   readonly status: string;
@@ -153,11 +153,7 @@ function formatSpans(spans: readonly TraceSpan[]): string[] {
       const { startMs, endMs, status } = span;
       const duration = endMs === null ? '' : `+${(endMs - startMs).toFixed(2)}`;
       const when = `${(startMs - firstMs).toFixed(2).padStart(9)} ms ${duration.padStart(9)}`;
-      rows.push([
-        `${indent}${branch}${describeSpan(span)}`,
-        when,
-        status === CACHE_HIT ? `${status} from the cache` : status,
-      ]);
+      rows.push([`${indent}${branch}${describeSpan(span)}`, when, status]);
       visit(span.id, parent === null ? '' : `${indent}${isLast ? '   ' : '│  '}`);
     }
   };

@@ -60,7 +60,6 @@ const nodeMetrics: Readonly<Record<keyof NodeCounters, Metric>> = {
     'hedged_reads_total',
     'Reads that were also sent to another replica because the first replicas were slow.',
   ],
-  joinedCount: ['joined_reads_total', 'Always 0, because nodes do not coalesce reads.'],
   sessionSearchCount: [
     'session_searches_total',
     'Reads that queried more nodes because the first responses were older than the session.',

@@ -1,6 +1,6 @@
 /** The requests that clients send to nodes, and the replies to them. */
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
-import { MalformedError, NO_BYTES } from '../base/bytes.ts';
+import { MalformedError } from '../base/bytes.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
 import { readVector, writeVector } from '../clock/version-vector.ts';
 import { readRequest, writeRequest } from '../ring/membership-codec.ts';
@@ -263,8 +263,6 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
       key: from.binaryString() as RecordKey,
       /** The context that the writer read. It is empty for a blind write. */
       context: readVector(from),
-      /** Always empty. The field remains because observers of the simulator can read it. */
-      head: NO_BYTES,
       /** The value to write, or `null` to write a tombstone. */
       value: from.optionalBlob(),
       /**
@@ -331,7 +329,6 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     ringEpoch: put.ringEpoch,
     key: put.key,
     context: put.context,
-    head: NO_BYTES,
     value: put.value,
     expiresMs: put.expiresMs,
     made: put.made,

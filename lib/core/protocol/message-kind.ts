@@ -61,28 +61,15 @@ export const MessageKind = {
 } as const;
 export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind];
 
-/** The name of a message type that the current release sends. */
-export type SentKindName = keyof typeof MessageKind;
-
-/**
- * The message kinds of earlier releases that nodes no longer send. Applications may still name them
- * in network rules and filters, where they match nothing.
- */
-const removedKinds = { HeatReport: 38, HeatRequest: 39, BatchGet: 53, BatchGetReply: 54 } as const;
-
 /**
  * The name of a type of message between nodes, such as `'ReplicaPut'`, for use in network fault
  * rules and filters. The main kinds are `ReplicaGet`, `ReplicaPut` and `ReplicaScan`, whose responses
  * end in `Reply`. Your editor suggests all names, and `cluster.network.observe()` shows the ones that a
  * request sends.
  */
-export type MessageKindName = SentKindName | keyof typeof removedKinds;
+export type MessageKindName = keyof typeof MessageKind;
 
-/**
- * Returns the kind number for a name, including removed kinds, or `undefined` if the name is
- * unknown.
- */
+/** Returns the kind number for a name, or `undefined` if the name is unknown. */
 export function kindOfName(name: string): MessageKind | undefined {
-  const kinds: Readonly<Record<string, number>> = { ...removedKinds, ...MessageKind };
-  return Object.hasOwn(kinds, name) ? (kinds[name] as MessageKind) : undefined;
+  return Object.hasOwn(MessageKind, name) ? MessageKind[name as MessageKindName] : undefined;
 }

@@ -17,7 +17,7 @@ import * as client from './client-messages.ts';
 import * as direct from './direct-messages.ts';
 import type { MessageCodec, MessageFactory, MessageOf, MessageRoute } from './layout.ts';
 import * as maintenance from './maintenance-messages.ts';
-import { MessageKind, type SentKindName } from './message-kind.ts';
+import { MessageKind, type MessageKindName } from './message-kind.ts';
 import * as node from './node-messages.ts';
 import * as read from './read-messages.ts';
 import * as replica from './replica-messages.ts';
@@ -48,9 +48,9 @@ export type Message = MessageOf<(typeof exported)[keyof typeof exported]>;
 
 /** One row of the message table. */
 export interface MessageTraits extends MessageRoute {
-  readonly name: SentKindName;
+  readonly name: MessageKindName;
   /** The kind of the reply to this message, or `null` if it has none. */
-  readonly reply: SentKindName | null;
+  readonly reply: MessageKindName | null;
 }
 
 /** The name, route and reply of each message kind. */
@@ -69,17 +69,17 @@ for (const { codec, route } of factories as unknown as MessageFactory<Message>[]
   messageTraits[codec.kind] = {
     ...route,
     name,
-    reply: reply in MessageKind ? (reply as SentKindName) : null,
+    reply: reply in MessageKind ? (reply as MessageKindName) : null,
   };
 }
 
-function nameOf(kind: MessageKind): SentKindName {
-  const names = Object.keys(MessageKind) as SentKindName[];
+function nameOf(kind: MessageKind): MessageKindName {
+  const names = Object.keys(MessageKind) as MessageKindName[];
   return names.find((name) => MessageKind[name] === kind)!;
 }
 
 /** Returns the name of a message kind, such as `ReplicaPut`. */
-export function kindName(kind: MessageKind): SentKindName {
+export function kindName(kind: MessageKind): MessageKindName {
   return messageTraits[kind].name;
 }
 

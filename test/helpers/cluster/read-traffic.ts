@@ -4,7 +4,7 @@ import {
   kindName,
   type Message,
   MessageKind,
-  type SentKindName,
+  type MessageKindName,
 } from '../../../lib/core/protocol/messages.ts';
 import type { ObservedEnvelope } from '../../../lib/sim/world/world.ts';
 
@@ -12,7 +12,7 @@ const clientKinds = ['ClientGet', 'ClientScan', 'NodeRead'] as const;
 const peerKinds = ['ReplicaGet', 'ReplicaScan'] as const;
 const replyKinds = [...clientKinds, ...peerKinds].map((name) => `${name}Reply` as const);
 
-function isOneOf(names: readonly SentKindName[], { kind }: Message): boolean {
+function isOneOf(names: readonly MessageKindName[], { kind }: Message): boolean {
   return names.includes(kindName(kind));
 }
 

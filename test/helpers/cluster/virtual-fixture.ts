@@ -10,7 +10,7 @@ import {
 } from '../../../lib/core/clock/version-set.ts';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
-import { MessageKind, type SentKindName } from '../../../lib/core/protocol/messages.ts';
+import { MessageKind, type MessageKindName } from '../../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
@@ -89,7 +89,7 @@ export class VirtualFixture {
   }
 
   /** Returns the messages of one kind since the last call to {@link forget}. */
-  sentOf(kind: SentKindName): ObservedEnvelope[] {
+  sentOf(kind: MessageKindName): ObservedEnvelope[] {
     return this.sent.filter(({ message }) => message.kind === MessageKind[kind]);
   }
 

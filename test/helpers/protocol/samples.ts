@@ -10,7 +10,6 @@ import {
   type RequestId,
   recordKey,
 } from '../../../lib/core/base/address.ts';
-import { NO_BYTES } from '../../../lib/core/base/bytes.ts';
 import {
   emptyVersionSet,
   encodeVersionSet,
@@ -101,7 +100,6 @@ const clientPut = messages.clientPut({
   timeoutMs: 100,
   ringEpoch: 0,
   context: [],
-  head: NO_BYTES,
   value,
   expiresMs: NO_EXPIRY,
   made: null,
@@ -337,4 +335,4 @@ export const samples = {
   RequestStalled: messages.requestStalled({ requestId, made: null }),
   RoutedRequest: messages.routedRequest({ client: clientAddress(0), request: clientPut }),
   TracedRequest: messages.tracedRequest({ traceId: 7, request: clientPut }),
-} satisfies Record<messages.SentKindName, messages.Message>;
+} satisfies Record<messages.MessageKindName, messages.Message>;

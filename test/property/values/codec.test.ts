@@ -11,7 +11,7 @@ import {
   type RecordKey,
   type RequestId,
 } from '../../../lib/core/base/address.ts';
-import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../../lib/core/base/bytes.ts';
+import { ByteReader, ByteWriter, MalformedError } from '../../../lib/core/base/bytes.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import { createActorId, type VersionVector } from '../../../lib/core/clock/version-vector.ts';
 import {
@@ -190,7 +190,6 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       isStrict: fc.boolean(),
       lastWriterWins: fc.boolean(),
       context: vector,
-      head: fc.constant(NO_BYTES),
       value: optionalBlob,
       timeoutMs,
       ringEpoch: fewer,

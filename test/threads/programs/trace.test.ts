@@ -311,7 +311,7 @@ for (const shared of [false, true]) {
       ]);
       t.like(
         spans.find(({ type }) => type === 'get'),
-        { about: 'map counts/k', status: 'read directly', hasFailed: false },
+        { about: 'map counts/k', status: 'cache hit', hasFailed: false },
       );
     },
   );

@@ -133,7 +133,7 @@ test('a client process traces cache hits, and can ask for coordinators instead',
     cached = await cluster.trace(read, { waitMs: 0 });
     return cached.counts.cacheHits > 0;
   });
-  t.like(cached.spans.at(-1), { type: 'get', about: 'map items/tea', status: 'read directly' });
+  t.like(cached.spans.at(-1), { type: 'get', about: 'map items/tea', status: 'cache hit' });
   const { spans, counts } = await cluster.trace(read, { useCoordinators: true });
   t.is(spans.filter(({ parent, to }) => parent === null && to !== null).length, 3);
   t.is(counts.cacheHits, 0);

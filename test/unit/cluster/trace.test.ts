@@ -228,7 +228,7 @@ test('a trace shows direct reads and cache hits, or coordinators on request', as
   t.is(
     String(await trace(page)),
     [
-      'client  scan map orders      0.00 ms     +0.00  read directly from the cache',
+      'client  scan map orders      0.00 ms     +0.00  cache hit',
       '1 call, 6 rows examined, 5 rows returned, 35 bytes read, 6 cache hits, 0 round trips',
     ].join('\n'),
   );
@@ -237,13 +237,13 @@ test('a trace shows direct reads and cache hits, or coordinators on request', as
   const abandoned = await trace(async () => {
     for await (const _ of orders.values()) break;
   });
-  t.deepEqual(rootsOf(abandoned), ['scan null map orders: read directly']);
+  t.deepEqual(rootsOf(abandoned), ['scan null map orders: cache hit']);
   t.is(abandoned.counts.cacheHits, items.length);
   const query = () => orders.page({ index: 'byC', equals: 1 });
   await trace(query);
   t.deepEqual(rootsOf(await trace(query)), [
-    'scan null index of map orders: read directly',
-    'get null map orders/k1 and 9 more: read directly',
+    'scan null index of map orders: cache hit',
+    'get null map orders/k1 and 9 more: cache hit',
   ]);
   const [batch] = rootsOf(await trace(() => carts.getMany(['x', 'y'])));
   t.regex(batch!, /^get null carts\/x and 1 more: read, /);
@@ -251,7 +251,7 @@ test('a trace shows direct reads and cache hits, or coordinators on request', as
   await trace(() => carts.get('k', { fanout: 'all' }));
   const cached = await trace(() => carts.get('k'));
   t.like(cached.spans, [
-    { type: 'get', about: 'carts/k', status: 'read directly' },
+    { type: 'get', about: 'carts/k', status: 'cache hit' },
     { type: 'read', parent: 0, status: 'cached' },
     { type: 'read', parent: 0, status: 'cached' },
   ]);

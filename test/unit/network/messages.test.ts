@@ -6,9 +6,9 @@ import {
   kindName,
   type Message,
   MessageKind,
+  type MessageKindName,
   messageTraits,
   requesterOf,
-  type SentKindName,
 } from '../../../lib/core/protocol/messages.ts';
 import {
   diskFullReplyOf,
@@ -67,7 +67,7 @@ test('only liveness, gossip and timer messages use the control lane of a mailbox
 test('backpressure: a full mailbox rejects each request with a matching "overloaded" reply', (t) => {
   const status = 'overloaded';
   const nothing = { status, received: 0, load: 0 } as const;
-  const replies: Partial<Record<SentKindName, Message>> = {
+  const replies: Partial<Record<MessageKindName, Message>> = {
     NodeRead: { ...samples.NodeReadReply, rows: null },
     ClientGet: {
       ...samples.ClientGetReply,
@@ -84,7 +84,7 @@ test('backpressure: a full mailbox rejects each request with a matching "overloa
     ReplicaScan: { ...samples.ReplicaScanReply, status, page: emptyPage, epochs: [] },
   };
   for (const [name, reply] of Object.entries(replies))
-    t.deepEqual(rejectionOf(samples[name as SentKindName], node), reply, name);
+    t.deepEqual(rejectionOf(samples[name as MessageKindName], node), reply, name);
 });
 
 test('client and replica writes to a full disk get a "disk-full" reply', (t) => {

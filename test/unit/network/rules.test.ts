@@ -24,13 +24,6 @@ test('omitted link settings get their defaults', (t) => {
   });
 });
 
-test('a network fault rule accepts message kinds from earlier releases', (t) => {
-  const kinds = ['HeatReport', 'HeatRequest'] as const;
-  const command = { type: 'rule', id: 'r', rule: { kinds, verdict: { type: 'drop' } } } as const;
-  const resolved = resolveCommand(command, NODE_COUNT);
-  t.deepEqual(resolved.type === 'rule' && resolved.rule.kinds?.map(Number), [38, 39]);
-});
-
 test('normalizing a network fault rule fills in defaults and converts kind names to numbers', (t) => {
   const rule = { kinds: ['Ping', MessageKind.ReplicaPut], verdict: { type: 'duplicate' } } as const;
   t.deepEqual(resolveCommand({ type: 'rule', id: 'r', rule }, NODE_COUNT), {

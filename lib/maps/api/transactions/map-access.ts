@@ -34,22 +34,9 @@ type LongKeyType = readonly [KeyPartType, KeyPartType, KeyPartType, ...KeyPartTy
 /**
  * The interface shared by everything that provides maps: a cluster, a client in another thread, a
  * simulated cluster and a `ringlet/dynamodb` table. Code that is written against it runs on all of
- * them. Applications can also implement it, so it has neither `snapshot()` nor the form of
- * `transaction()` that takes only a callback.
+ * them.
  */
-export interface MapStore extends Pick<MapAccess, 'map'> {
-  /** Atomically updates several map items with a callback that also receives their entries. */
-  transaction<const Items extends readonly AnyItemOf[]>(
-    items: Items,
-    change: ChangeEntries<Items>,
-    options: EntryTransactionOptions,
-  ): Promise<ValuesOf<Items>>;
-  /** Reads several map items as a consistent snapshot and updates them atomically. */
-  transaction<const Items extends readonly AnyItemOf[]>(
-    items: Items,
-    change?: ChangeItems<Items>,
-    options?: TransactionOptions,
-  ): Promise<ValuesOf<Items>>;
+export interface MapStore extends Pick<MapAccess, 'map' | 'snapshot' | 'transaction'> {
   /** Returns the sorted names of all maps that contain at least one item. */
   maps(options?: Pick<ItemOptions, 'timeoutMs' | 'signal'>): Promise<string[]>;
   /** Closes the store, which ends its pending requests and watches. */
