@@ -65,7 +65,6 @@ await bundle(
   [
     ...entryFiles,
     'lib/cli/main.js',
-    'lib/cli/seed-runner/worker.js',
     'lib/cli/seed-runner/workload-worker.js',
     'lib/testing/setup/test-thread.js',
   ],
@@ -348,7 +347,6 @@ async function buildPage() {
     bundle: true,
     minify: true,
     format: 'iife',
-    define: { RINGLET_VERSION: JSON.stringify(packageVersion) },
     logLevel: 'warning',
   });
   for (const name of fs.readdirSync(folder, { recursive: true })) {

@@ -83,8 +83,7 @@ export type {
 } from './maps/api/transactions/views.ts';
 export type { ItemChange, ItemChanges } from './maps/api/watch/changes.ts';
 export type { IndexDefinition, IndexOptions } from './maps/contract/format/index-options.ts';
-export { drawPlan } from './sim/plan/draw-plan.ts';
-export { type FaultKind, faultKinds, type Plan } from './sim/plan/plan.ts';
+export { type FaultKind, faultKinds } from './sim/plan/plan.ts';
 export { describeFailure, type SimulateReport, simulate } from './sim/simulate.ts';
 export type {
   ShrunkFailure,
@@ -100,7 +99,6 @@ export {
   type SimulatedClusterOptions,
 } from './sim/simulated-cluster.ts';
 export type { SimulatedImage, SimulatedNode, SimulatedNodeStats } from './sim/simulated-node.ts';
-export { type RunHooks, runSeed, type SeedReport, type Violation } from './sim/swarm/run-seed.ts';
 export type { WorldObserver } from './sim/world/observers.ts';
 export type { SchedulerOptions } from './sim/world/scheduler.ts';
 export type { World } from './sim/world/world.ts';

@@ -242,12 +242,8 @@ export function addBenchOptions(command: Command): Command {
 export function addModuleSearchOptions(command: Command): void {
   const { seconds, clients, target, records } = simDefaults;
   command
-    .optionsGroup('Options for your own code:')
-    .option(
-      '--workload <file>',
-      'run this module of `ringlet bench` under random faults, and shrink its first failure',
-    )
-    .option('--out <file>', 'write the timeline of that failure to a file')
+    .optionsGroup('Options of each run:')
+    .option('--out <file>', 'write the timeline of the first failure to a file')
     .option(
       '--at <event>',
       'an event as for `ringlet bench`; repeatable (default: "0s chaos")',

@@ -143,7 +143,7 @@ ${exitStatuses({
 export const pageHelp: CommandHelp = {
   summary: 'Serve the web UI with a simulated cluster',
   description:
-    'Serve the web UI on localhost. It runs a simulated cluster in your browser, where you can inject faults. It also shows the timeline of a failed simulation when you open the link that "ringlet sim" printed for it. To see a real cluster in the web UI, use "ringlet start --page" instead.',
+    'Serve the web UI on localhost. It runs a simulated cluster in your browser, where you can inject faults. It also shows the story of a failed simulation when you open the link that "ringlet sim" printed for it. To see a real cluster in the web UI, use "ringlet start --page" instead.',
   details: `
 Examples:
   ringlet page
@@ -523,27 +523,18 @@ ${exitStatuses({
 })}`,
 };
 
-/**
- * Returns the help text of `ringlet sim`.
- * @param reference The lists of faults, fields and exit statuses from `lib/cli/sim-help.ts`.
- */
-/** The number of seeds that `ringlet sim` runs without `--seeds` or `--seed`. */
-export const DEFAULT_SEED_COUNT = 8;
-
-export function simHelp(reference: string): CommandHelp {
-  return {
-    summary: 'Test your code, or Ringlet itself, under simulated random faults',
-    description:
-      "Run simulated clusters with random faults, and check that Ringlet's guarantees hold. A seed determines the plan of a run: its cluster, workload and faults. Without options, the command runs a short sweep of seeds. Use --seeds to search more runs for a failure, or --seed to reproduce and debug one run. With --workload, it runs your own module instead, shrinks the first failure, and tells its story. If the module has a start function, it runs as several instances, which are killed and paused too.",
-    details: `
+export const simHelp: CommandHelp = {
+  summary: 'Test your code under simulated random faults',
+  description:
+    'Run your workload module against a simulated cluster with random faults, with one seed after another. The command shrinks the first failure, and tells its story. If the module has a start function, it runs as several instances, which are killed and paused too. A seed gives the same run on every machine. See node_modules/ringlet/docs/simulator.md.',
+  details: `
 Examples:
-  ringlet sim
-  ringlet sim --seeds 100
-  ringlet sim --seed 7 --trace get,crash
-  ringlet sim --workload app.mts --seeds 200 --out failure.timeline
-${reference}`,
-  };
-}
+  ringlet sim app.mts
+  ringlet sim app.mts --seeds 200 --out failure.timeline
+  ringlet sim app.mts --at "0s chaos kill,partition"
+
+${exitStatuses({ 0: 'no seed failed', 1: 'the module failed, or a guarantee was violated' })}`,
+};
 
 const replayStatuses = exitStatuses({
   0: 'every write succeeded, and the final check found no difference',

@@ -54,12 +54,10 @@ export async function runCommandLine(args: readonly string[]): Promise<void> {
   applyHeapLimit();
   const signal = listenForInterrupts();
   let status: ExitStatus = ExitStatus.Ok;
-  // The help of `sim` needs the simulator's code, so it is loaded only for that command.
-  const simHelp = args.includes('sim') ? (await import('./sim-help.ts')).simHelp() : '';
   const onStatus = (result: ExitStatus) => {
     status = result;
   };
-  const program = createProgram({ signal, onStatus, simHelp });
+  const program = createProgram({ signal, onStatus });
   try {
     await program.parseAsync(args, { from: 'user' });
   } catch (error) {
@@ -72,7 +70,7 @@ export async function runCommandLine(args: readonly string[]): Promise<void> {
  * Prints the error that stopped a command, unless Commander has printed it, and returns the exit
  * status.
  */
-function statusAfter(error: unknown): ExitStatus {
+export function statusAfter(error: unknown): ExitStatus {
   if (error instanceof CommanderError) {
     return error.exitCode === 0 ? ExitStatus.Ok : ExitStatus.BadInput;
   }
@@ -114,10 +112,9 @@ type RunCommand = (...args: never[]) => Promise<ExitStatus>;
 interface ProgramContext {
   readonly signal: AbortSignal;
   readonly onStatus: (status: ExitStatus) => void;
-  readonly simHelp: string;
 }
 
-function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
+function createProgram({ signal, onStatus }: ProgramContext): Command {
   /**
    * Creates the Commander action of a command. `load` imports the command's file when the action
    * runs.
@@ -214,44 +211,20 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
   );
   addClusterOptions(bench);
 
-  const sim = addCommand(program, 'sim', help.simHelp(simHelp))
-    .option(
-      '--off <kinds>',
-      'disable these comma-separated faults, such as loss,crash; repeatable',
-      addValue,
-      [],
-    )
-    .option(
-      '--set <name=value>',
-      "override a field of each seed's plan, such as nodes=3; repeatable",
-      addValue,
-      [],
-    )
+  const sim = addCommand(program, 'sim', help.simHelp)
+    .argument('[module]', 'a workload module, as for `ringlet bench --workload`')
+    .option('--workload <module>', 'the same as that argument')
     .option('--json', JSON_DESCRIPTION)
-    .optionsGroup('Options for many seeds:')
+    .optionsGroup('Options of the search:')
     .option(
       '--seeds <count>',
-      `run this many consecutive seeds (default: ${help.DEFAULT_SEED_COUNT}, or ${simDefaults.seeds} with --workload)`,
+      `run this many consecutive seeds (default: ${simDefaults.seeds})`,
       integer(1, SEED_MAX),
     )
     .option('--from <seed>', 'first seed (default: 0)', seed)
     .option('--jobs <count>', 'number of threads (default: one per core)', integer(1, 256))
-    .option(
-      '--last-writer-wins',
-      'also run each seed with last-writer-wins and skewed clocks, to show how many writes that mode loses',
-    )
-    .optionsGroup('Options for one seed:')
-    .option('--seed <number>', 'run this seed, and print its plan and results', seed)
-    .option(
-      '--trace [filter]',
-      'print messages, node activity, faults and requests; a filter such as get,crash keeps only the lines that contain one of its words',
-    )
-    .option(
-      '--break-at-step <number>',
-      'stop before this step (as numbered by --trace), print the state of every node, and break into an attached debugger',
-      integer(1, SEED_MAX),
-    )
-    .option('--shrink', 'search for the smallest run that fails in the same way')
+    .option('--seed <number>', 'run only this seed, and do not shrink its failure', seed)
+    .option('--shrink', 'with --seed, search for the smallest run that fails in the same way')
     .option('--no-shrink', 'report the first failure as it is')
     .action(run(async () => (await import('./sim.ts')).sim));
   addModuleSearchOptions(sim);

@@ -1,6 +1,6 @@
 /**
  * An internal entry point that the package does not export. It exposes the simulator and protocol
- * internals that `ringlet sim`, the web UI's timeline page and the paper's experiments need. It has
+ * internals that `ringlet sim`, the web UI and the paper's experiments need. It has
  * no stability guarantee.
  *
  * Applications use `lib/simulator.ts` instead.
@@ -44,23 +44,11 @@ export { countNear } from '../core/ring/spacing.ts';
 export { stewardOf } from '../core/ring/steward.ts';
 export { COORDINATOR_WORK, LoadEstimates, OwnLoad, REPLICA_WORK } from '../core/runtime/load.ts';
 export { CORRUPT, type StoredRecord } from '../core/store/partition-store.ts';
-export { BULK_CHECKER } from './bulk/play-workload.ts';
-export { isBulkChecker, runBulkSeed } from './bulk/run-bulk-seed.ts';
 export type { Write, WriteOutcome } from './checkers/oracle.ts';
 export { ReadChecker } from './checkers/read-checker.ts';
 export { SimulatedDisk } from './disk/disk.ts';
 export type { CommittedPut } from './disk/disk-file.ts';
 export { createInstantBudget } from './instant-budget.ts';
-export {
-  type PlanChanges,
-  parseChanges,
-  planOf,
-  readStoryAddress,
-  reproduceCommand,
-  storyAddress,
-  withLastWriterWins,
-  withSiblings,
-} from './plan/plan-changes.ts';
 export {
   type FailurePage,
   formatSeconds,
@@ -72,9 +60,6 @@ export {
   type StoryRow,
   sectionOf,
 } from './story.ts';
-export { runSeedTwice } from './swarm/determinism.ts';
-export { watchSeed } from './swarm/run-seed.ts';
-export { type RunPlan, type ShrinkProgress, shrinking } from './swarm/shrink.ts';
 export {
   isSameProblem,
   lowering,
@@ -83,7 +68,6 @@ export {
   type Shrunk,
   shrinkSteps,
 } from './swarm/shrinker.ts';
-export { FULL_SWEEP_SEED_COUNT, requiredSometimes } from './swarm/sometimes.ts';
 export { Fingerprint } from './world/fingerprint.ts';
 export { joinObservers } from './world/observers.ts';
 export { storedKeys } from './world/stored-keys.ts';

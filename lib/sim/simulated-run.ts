@@ -11,7 +11,7 @@ import { RequestChecker } from './request-checker.ts';
 import type { SimulatedSession, SimulateFailure, SimulateOptions } from './simulate-options.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from './simulated-cluster.ts';
 import type { StoryRow } from './story.ts';
-import { schedulerOf } from './swarm/run-seed.ts';
+import { schedulerOf } from './world/planned-scheduler.ts';
 
 /** The default link settings. They add a little latency, so that requests overlap. */
 const defaultLinks: Partial<LinkSettings> = Object.freeze({

@@ -3,6 +3,7 @@ import type { Subcommand } from '../../bench/harness/subcommands.ts';
 import { suites } from '../faults/suites.ts';
 import { AVA } from '../together/batch.ts';
 
+const SUITE = 'test/simulator/sweep/main.ts';
 const RINGLET = 'lib/cli/main.ts';
 
 /** A plan in which nodes join and leave all the time, and every read must see every acknowledged write. */
@@ -54,7 +55,7 @@ const rows: readonly (readonly [name: string, description: string, ...program: s
     'test/sim/bulk-sweep.ts',
     '--real-host',
   ],
-  ['simulator', 'simulate a cluster under all faults', RINGLET, 'sim'],
+  ['simulator', 'simulate a cluster under all faults', SUITE],
   [
     'rare-conditions',
     'check that the sweep of .ci/release has reached every required rare condition',
@@ -63,8 +64,7 @@ const rows: readonly (readonly [name: string, description: string, ...program: s
   [
     'churn',
     'simulate 1,000 seeds in which nodes join and leave',
-    RINGLET,
-    'sim',
+    SUITE,
     '--seeds',
     '1000',
     ...churnFlags,

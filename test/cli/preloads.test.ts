@@ -9,7 +9,6 @@ import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 const commands: Record<string, (data: string) => string[]> = {
   'a cluster': (data) => ['start', '--nodes', '3', '--data', data],
   'a background cluster': (data) => ['start', '--nodes', '3', '--data', data, '--background'],
-  'the simulator': () => ['sim', '--seeds', '2', '--jobs', '2'],
 };
 
 for (const [name, argumentsOf] of Object.entries(commands)) {

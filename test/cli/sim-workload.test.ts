@@ -93,8 +93,6 @@ test.serial(
       [[...module(valid), '--at', '1s kill z'], /no node "z"/],
       [[...module(valid), '--at', '0s chaos', '--at', '1s chaos'], /has not ended yet/],
       [[...module(valid), '--out', fileOf(t, 'own.txt', 'text')], /the file exists/],
-      [[...module(valid), '--set', 'nodes=3'], /built-in workload/],
-      [['--clients', '2'], /--clients can only be used with --workload/],
     ];
     for (const [words, message] of cases) {
       const { status, stderr } = await run(['sim', '--seeds', '1', ...words]);
@@ -136,3 +134,16 @@ test.serial(
     });
   },
 );
+
+test.serial('the module is an argument or an option, but exactly one of them', async (t) => {
+  for (const [words, message] of [
+    [[], /Name the module to test, as in `ringlet sim app\.mts`/],
+    [['a.mts', '--workload', 'b.mts'], /either as an argument or with --workload/],
+    [['missing.mts'], /missing\.mts/],
+    [['a.mts', '--seed', '1', '--jobs', '2'], /--jobs can only be used with --seeds/],
+  ] as const) {
+    const { status, stderr } = await run(['sim', ...words]);
+    t.is(status, 2);
+    t.regex(stderr, message);
+  }
+});

@@ -1,8 +1,12 @@
-/** `ringlet sim` as a user sees it: real threads, a few seeds. */
+/** Tests the command of Ringlet's own suite with real threads and a few seeds. */
+import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { faultKinds } from '../../lib/sim/plan/plan.ts';
 import { requiredSometimes } from '../../lib/sim/swarm/sometimes.ts';
-import { runBriefly, runCommand } from '../helpers/command/command.ts';
+import { runCommand } from '../helpers/command/command.ts';
+
+const program = fileURLToPath(new URL('../simulator/sweep/main.ts', import.meta.url));
+const runSuite: typeof runCommand = (args, options) => runCommand(args, { ...options, program });
 
 /** Plans that are quick to run, with faults. */
 const QUICK = [
@@ -11,9 +15,9 @@ const QUICK = [
 ] as const;
 
 test.serial(
-  'sim --help describes the options, fault kinds, plan fields and output metrics',
+  '--help describes the options, fault kinds, plan fields and output metrics',
   async (t) => {
-    const { status, stdout, stderr } = await runBriefly(['sim', '--help']);
+    const { status, stdout, stderr } = await runSuite(['--help']);
     t.is(status, 0);
     t.is(stderr, '');
     for (const name of ['seeds', 'from', 'jobs', 'last-writer-wins', 'seed', 'trace', 'shrink']) {
@@ -30,8 +34,8 @@ test.serial(
   'a seed sweep gives the same JSON result with any number of --jobs [slow]',
   async (t) => {
     const run = async (jobs: string) => {
-      const args = ['sim', '--seeds', '5', '--from', '3', '--jobs', jobs, '--json', ...QUICK];
-      const { status, stdout, stderr } = await runBriefly(args);
+      const args = ['--seeds', '5', '--from', '3', '--jobs', jobs, '--json', ...QUICK];
+      const { status, stdout, stderr } = await runSuite(args);
       t.is(status, 0, stderr);
       const { wallSeconds, messagesPerSecond, ...result } = JSON.parse(stdout);
       t.true(messagesPerSecond > 0 && wallSeconds > 0);
@@ -50,8 +54,8 @@ test.serial(
 
 test.serial('a seed gives the same result with --seed as within a sweep', async (t) => {
   const args = ['--jobs', '1', '--json', ...QUICK];
-  const swept = await runBriefly(['sim', '--seeds', '1', '--from', '4', ...args]);
-  const replayed = await runBriefly(['sim', '--seed', '4', '--json', ...QUICK]);
+  const swept = await runSuite(['--seeds', '1', '--from', '4', ...args]);
+  const replayed = await runSuite(['--seed', '4', '--json', ...QUICK]);
   t.is(replayed.status, 0, replayed.stderr);
   const [inSweep, alone] = [JSON.parse(swept.stdout), JSON.parse(replayed.stdout)];
   t.like(alone, { plan: { seed: 4, nodes: 5, faults: ['loss', 'delay', 'crash'] }, failure: null });
@@ -63,7 +67,7 @@ test.serial('a seed gives the same result with --seed as within a sweep', async 
 test.serial(
   'a seed sweep prints a short summary with fault counts and coverage [slow]',
   async (t) => {
-    const { status, stdout } = await runCommand(['sim', '--seeds', '2', '--jobs', '1', ...QUICK]);
+    const { status, stdout } = await runSuite(['--seeds', '2', '--jobs', '1', ...QUICK]);
     t.is(status, 0);
     t.true(stdout.startsWith('seeds     0 to 1, on 1 thread\n'));
     t.regex(stdout, /^failures +0$/m);
@@ -79,8 +83,8 @@ test.serial(
   '--last-writer-wins shows lost writes where version vectors lose none [slow]',
   async (t) => {
     const args = ['--set', 'blindShare=0.5', '--set', 'keys=1', '--set', 'isWithinModel=true'];
-    const { status, stdout, stderr } = await runBriefly([
-      ...['sim', '--seeds', '4', '--last-writer-wins', '--json', ...QUICK, ...args],
+    const { status, stdout, stderr } = await runSuite([
+      ...['--seeds', '4', '--last-writer-wins', '--json', ...QUICK, ...args],
     ]);
     t.is(status, 0, stderr);
     const result = JSON.parse(stdout);
@@ -94,9 +98,9 @@ test.serial(
 test.serial(
   '--trace does not change the simulation, and its argument filters the events [slow]',
   async (t) => {
-    const plain = await runCommand(['sim', '--seed', '5', ...QUICK]);
-    const traced = await runBriefly(['sim', '--seed', '5', '--trace', ...QUICK]);
-    const filtered = await runBriefly(['sim', '--seed', '5', '--trace', 'crash,dropped', ...QUICK]);
+    const plain = await runSuite(['--seed', '5', ...QUICK]);
+    const traced = await runSuite(['--seed', '5', '--trace', ...QUICK]);
+    const filtered = await runSuite(['--seed', '5', '--trace', 'crash,dropped', ...QUICK]);
     const fingerprintOf = (text: string) => /^fingerprint ([0-9a-f]{16})$/m.exec(text)?.[1];
     t.truthy(fingerprintOf(plain.stdout));
     for (const { stdout } of [traced, filtered]) {
@@ -119,8 +123,8 @@ test.serial(
 );
 
 test.serial('with --json a trace goes to stderr', async (t) => {
-  const { stdout, stderr } = await runBriefly([
-    ...['sim', '--seed', '5', '--trace', 'crash', '--json', ...QUICK],
+  const { stdout, stderr } = await runSuite([
+    ...['--seed', '5', '--trace', 'crash', '--json', ...QUICK],
   ]);
   t.is(JSON.parse(stdout).plan.seed, 5);
   t.regex(stderr, /^ *\d+ +\d+\.\d{3} {2}.*crash/m);
@@ -129,8 +133,8 @@ test.serial('with --json a trace goes to stderr', async (t) => {
 test.serial(
   '--break-at-step stops before that step and prints the state of every node',
   async (t) => {
-    const { status, stdout } = await runBriefly([
-      ...['sim', '--seed', '5', '--break-at-step', '200', ...QUICK],
+    const { status, stdout } = await runSuite([
+      ...['--seed', '5', '--break-at-step', '200', ...QUICK],
     ]);
     t.is(status, 0);
     t.regex(stdout, /^State before step 200, at \d+\.\d{3} ms$/m);
@@ -138,29 +142,29 @@ test.serial(
     t.regex(stdout, /^p\d+ b0\/k\d+$/m);
     t.regex(stdout, /^ {2}[a-e] {2}\{/m);
     t.regex(stdout, /^steps +199$/m);
-    const late = await runBriefly([
-      ...['sim', '--seed', '5', '--break-at-step', '1000000000', ...QUICK],
+    const late = await runSuite([
+      ...['--seed', '5', '--break-at-step', '1000000000', ...QUICK],
     ]);
     t.regex(late.stdout, /^The simulation finished before it reached step 1000000000\.$/m);
   },
 );
 
 test.serial('--off disables the given kind of fault', async (t) => {
-  const { stdout } = await runBriefly(['sim', '--seed', '5', '--off', 'loss', '--json', ...QUICK]);
+  const { stdout } = await runSuite(['--seed', '5', '--off', 'loss', '--json', ...QUICK]);
   const { plan, faults } = JSON.parse(stdout);
   t.deepEqual(plan.faults, ['delay', 'crash']);
   t.is(faults.loss, 0);
 });
 
 test.serial('--shrink reports that a passing seed has nothing to shrink', async (t) => {
-  const { status, stdout } = await runBriefly(['sim', '--seed', '5', '--shrink', ...QUICK]);
+  const { status, stdout } = await runSuite(['--seed', '5', '--shrink', ...QUICK]);
   t.is(status, 0);
   t.regex(stdout, /^The simulation passed, so there is nothing to shrink\.$/m);
 });
 
 test.serial('without --seeds or --seed, a short sweep runs [slow]', async (t) => {
   const tiny = ['--set', 'durationMs=50', '--off', 'all', '--jobs', '1'];
-  const { status, stdout } = await runCommand(['sim', '--json', ...QUICK, ...tiny]);
+  const { status, stdout } = await runSuite(['--json', ...QUICK, ...tiny]);
   t.is(status, 0);
   t.like(JSON.parse(stdout), { seeds: 8, failures: 0 });
 });
@@ -195,9 +199,9 @@ const badInput: [args: string[], message: RegExp][] = [
 
 for (const [args, message] of badInput) {
   test.serial(
-    `invalid arguments exit with 2 and a one-line error: ${args.join(' ')}`,
+    `invalid arguments exit with 2 and a one-line error: ${args.join(' ')} [slow]`,
     async (t) => {
-      const { status, stdout, stderr } = await runBriefly(['sim', ...args]);
+      const { status, stdout, stderr } = await runSuite([...args]);
       t.is(status, 2);
       t.regex(stderr, message);
       t.regex(stderr, /^ringlet: [^\n]+\n$/, 'the error message is a single line');
@@ -207,7 +211,7 @@ for (const [args, message] of badInput) {
 }
 
 test.serial('Ctrl-C stops a seed sweep and prints the partial results [slow]', async (t) => {
-  const { status, stdout, stderr } = await runCommand(['sim', '--seeds', '1000000', ...QUICK], {
+  const { status, stdout, stderr } = await runSuite(['--seeds', '1000000', ...QUICK], {
     signalAfter: { text: 'seeds', signal: 'SIGINT' },
   });
   t.is(status, 130);
@@ -216,8 +220,8 @@ test.serial('Ctrl-C stops a seed sweep and prints the partial results [slow]', a
 });
 
 test.serial('Ctrl-C stops the replay of a seed immediately', async (t) => {
-  const args = ['sim', '--seed', '5', ...QUICK, '--set', 'durationMs=3600000'];
-  const { status, stdout } = await runCommand(args, {
+  const args = ['--seed', '5', ...QUICK, '--set', 'durationMs=3600000'];
+  const { status, stdout } = await runSuite(args, {
     signalAfter: { text: 'seed', signal: 'SIGINT' },
   });
   // The signal ends the process directly, so there is no exit status. A shell would report 130.

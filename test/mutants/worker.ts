@@ -41,7 +41,8 @@ async function simulate(run: HuntRun): Promise<Found[]> {
 }
 
 async function runInWorld({ seed, plan, isTwice, bulkInvariants }: HuntRun) {
-  const { drawPlan, runSeed } = await import('../../lib/simulator.ts');
+  const { drawPlan } = await import('../../lib/sim/plan/draw-plan.ts');
+  const { runSeed } = await import('../../lib/sim/swarm/run-seed.ts');
   const { runSeedTwice } = await import('../../lib/sim/swarm/determinism.ts');
   const { runBulkSeed } = await import('../../lib/sim/bulk/run-bulk-seed.ts');
   const run = isTwice ? runSeedTwice : runSeed;

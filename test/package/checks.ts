@@ -148,10 +148,10 @@ export const commandChecks: readonly PackageCheck[] = [
     },
   },
   {
-    title: 'the installed CLI runs `ringlet sim --seeds 1`',
+    title: 'the installed CLI runs `ringlet sim` with a module',
     advice: commandAdvice,
     check: async (run) => {
-      const { stdout } = await run('npx', '--no', 'ringlet', '--', 'sim', '--seeds', '1', '--json');
+      const { stdout } = await run('npx', '--no', 'ringlet', '--', 'sim', 'search.mjs', '--seeds', '1', '--json');
       assert.equal((JSON.parse(stdout) as { seeds: number }).seeds, 1);
     },
   },

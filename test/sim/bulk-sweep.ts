@@ -2,7 +2,7 @@
 
 import { Command } from 'commander';
 import { runBulkSeed } from '../../lib/sim/bulk/run-bulk-seed.ts';
-import { drawPlan } from '../../lib/simulator.ts';
+import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { runHostSeed } from '../helpers/real-host/run-host-seed.ts';
 import { startWatchdog } from '../helpers/runner/watchdog.ts';

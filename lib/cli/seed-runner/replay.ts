@@ -1,5 +1,5 @@
 /**
- * `ringlet sim --seed`: runs one seed, and optionally prints its trace, stops at a step, or shrinks
+ * The option `--seed` of the suite runs one seed, and optionally prints its trace, stops at a step, or shrinks
  * a failing plan.
  *
  * The simulation runs on the main thread, so that a debugger or profiler attached to the process
@@ -7,23 +7,18 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import { storyLink } from '../../local-cluster/web-ui/story-link.ts';
-import {
-  createTraceFilter,
-  isBulkChecker,
-  joinObservers,
-  MessageTrace,
-  type RunPlan,
-  reproduceCommand,
-  type ShrinkProgress,
-  shrinking,
-} from '../../sim/internal.ts';
-import type { Plan, RunHooks, SeedReport, World } from '../../simulator.ts';
+import { createTraceFilter, joinObservers, MessageTrace } from '../../sim/internal.ts';
+import { isBulkChecker } from '../../sim/bulk/run-bulk-seed.ts';
+import { type RunPlan, type ShrinkProgress, shrinking } from '../../sim/swarm/shrink.ts';
+import { reproduceCommand } from '../../sim/plan/plan-changes.ts';
+import type { Plan } from '../../sim/plan/plan.ts';
+import type { RunHooks, SeedReport } from '../../sim/swarm/run-seed.ts';
+import type { World } from '../../simulator.ts';
 import { ExitStatus, restoreDefaultSignalHandling } from '../../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
-import { failureOf, pageLine, RunTotals, remarkFailure, sayFaults, wrapWords } from './report.ts';
+import { failureOf, RunTotals, remarkFailure, sayFaults, wrapWords } from './report.ts';
 import run, { type RunResult, type SeedRunner, seedRunner, withBulkRun } from './worker.ts';
 import { describeWorld, RecentKeys } from './world-dump.ts';
 
@@ -135,8 +130,7 @@ function sayReport(totals: RunTotals, report: SeedReport, output: Output): void 
   sayFaults(totals, output);
   output.say(`fingerprint ${report.fingerprint}`);
   const failure = failureIn(report);
-  if (failure === null) output.say(pageLine(storyLink(report.plan)));
-  else remarkFailure(failure, report.violation?.story ?? [], output);
+  if (failure !== null) remarkFailure(failure, report.violation?.story ?? [], output);
 }
 
 function failureIn({ plan, violation, fingerprint }: SeedReport) {

@@ -2,9 +2,10 @@
  * Aggregates and prints the results of simulations: totals over many runs, and the timeline of a
  * failure.
  */
-import { storyLink } from '../../local-cluster/web-ui/story-link.ts';
-import { isBulkChecker, reproduceCommand } from '../../sim/internal.ts';
-import type { FaultKind, Plan, SeedReport, Violation } from '../../simulator.ts';
+import { reproduceCommand } from '../../sim/plan/plan-changes.ts';
+import type { FaultKind } from '../../simulator.ts';
+import type { Plan } from '../../sim/plan/plan.ts';
+import type { SeedReport, Violation } from '../../sim/swarm/run-seed.ts';
 import { faultKinds } from '../../simulator.ts';
 import { formatCount, type Output, round } from '../../terminal/output.ts';
 import type { RunResult } from './worker.ts';
@@ -26,9 +27,7 @@ export function failureOf(plan: Plan, violation: Violation, fingerprint: string)
   const { checker, message, step, timeMs } = violation;
   /** The command line that reproduces the run. */
   const command = reproduceCommand(plan);
-  /** The link to the run's timeline in the web UI of `ringlet page`. */
-  const page = storyLink(plan);
-  return { seed: plan.seed, checker, message, step, timeMs, fingerprint, command, page };
+  return { seed: plan.seed, checker, message, step, timeMs, fingerprint, command };
 }
 
 /** Prints a failure to stderr, with its timeline and the command that reproduces it. */
@@ -37,7 +36,7 @@ export function remarkFailure(
   story: readonly string[],
   { remark }: Output,
 ): void {
-  const { seed, checker, message, step, timeMs, fingerprint, command, page } = failure;
+  const { seed, checker, message, step, timeMs, fingerprint, command } = failure;
   remark(`FAIL  ${checker}  seed ${seed}  step ${step}  ${timeMs.toFixed(3)} ms`);
   for (const line of message.split('\n')) remark(`      ${line}`);
   const lines = story.flatMap((entry) => entry.split('\n'));
@@ -47,13 +46,6 @@ export function remarkFailure(
   for (const line of newest) remark(`      | ${line}`);
   remark(`      fingerprint ${fingerprint}`);
   remark(`      reproduce: ${command}`);
-  // The web UI does not replay bulk runs.
-  if (!isBulkChecker(checker)) remark(`      ${pageLine(page)}`);
-}
-
-/** Returns the output line that links to a run's timeline in the web UI. */
-export function pageLine(page: string): string {
-  return `timeline: ${page} (run \`npx ringlet page\`, then open this link)`;
 }
 
 /** The counters of several simulation runs, added up. */

@@ -1,5 +1,5 @@
 /**
- * `ringlet sim --seeds`: runs many seeds on a pool of threads, and reports the results.
+ * The option `--seeds` of the suite runs many seeds on a pool of threads, and reports the results.
  *
  * Invariant: the result of a seed depends neither on the number of threads nor on the thread that
  * runs it.
@@ -8,15 +8,9 @@ import { Piscina } from 'piscina';
 import { threadOptions } from '../../../workers/system/node-options.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { messageOf } from '../../core/errors.ts';
-import {
-  FULL_SWEEP_SEED_COUNT,
-  type PlanChanges,
-  planOf,
-  requiredSometimes,
-  withLastWriterWins,
-  withSiblings,
-} from '../../sim/internal.ts';
-import type { Plan } from '../../simulator.ts';
+import { FULL_SWEEP_SEED_COUNT, requiredSometimes } from '../../sim/swarm/sometimes.ts';
+import { type PlanChanges, planOf, withLastWriterWins, withSiblings } from '../../sim/plan/plan-changes.ts';
+import type { Plan } from '../../sim/plan/plan.ts';
 import { ExitStatus, InputError } from '../../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural, round } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';

@@ -6,9 +6,12 @@
  * fraction of a second. Single runs keep the progress bar smooth and all threads busy until the
  * end.
  */
-import { BULK_CHECKER, runBulkSeed, runSeedTwice } from '../../sim/internal.ts';
-import type { Plan, RunHooks, SeedReport } from '../../simulator.ts';
-import { runSeed } from '../../simulator.ts';
+import { BULK_CHECKER } from '../../sim/bulk/play-workload.ts';
+import { runBulkSeed } from '../../sim/bulk/run-bulk-seed.ts';
+import { runSeedTwice } from '../../sim/swarm/determinism.ts';
+import type { Plan } from '../../sim/plan/plan.ts';
+import type { RunHooks, SeedReport } from '../../sim/swarm/run-seed.ts';
+import { runSeed } from '../../sim/swarm/run-seed.ts';
 
 export interface RunResult {
   readonly report: SeedReport;

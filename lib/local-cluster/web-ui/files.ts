@@ -4,7 +4,6 @@
  */
 import fs from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import { packageVersion } from '../../../workers/system/version.ts';
 
 interface PageFile {
   readonly contentType: string;
@@ -23,7 +22,6 @@ const entryPoints = {
   simulator: 'browser/simulator/main.ts',
 } as const;
 
-const storyPage = fileOf('text/html', 'story/story.html');
 const clusterPage = fileOf('text/html', 'index.html');
 /**
  * The main page with an in-browser simulated cluster. It uses a classic script, because browsers do
@@ -43,9 +41,7 @@ const simulatorPage: PageFile = {
 export const staticFiles: PageFiles = new Map([
   ['/', simulatorPage],
   ['/index.html', simulatorPage],
-  ['/story.html', storyPage],
-  // The links of Ringlet 0.10.0 use this path for the story of a module's failure.
-  ['/failure.html', storyPage],
+  ['/story.html', fileOf('text/html', 'story/story.html')],
   ['/simulator.js', scriptOf('simulator')],
   ['/style.css', fileOf('text/css', 'style.css')],
   ['/ring.css', fileOf('text/css', 'ring/ring.css')],
@@ -95,7 +91,6 @@ async function buildScript(entryPoint: string): Promise<Uint8Array> {
   const { build } = await import('esbuild');
   const built = await build({
     entryPoints: [pathOf(entryPoint)],
-    define: { RINGLET_VERSION: JSON.stringify(packageVersion) },
     bundle: true,
     format: 'iife',
     write: false,

@@ -1,13 +1,7 @@
-/** Builds the URLs at which `ringlet page` shows simulated runs. */
+/** Builds the URL at which `ringlet page` shows the story of a failure. */
 import { deflateRawSync } from 'node:zlib';
-import { packageVersion } from '../../../workers/system/version.ts';
-import { type FailurePage, storyAddress } from '../../sim/internal.ts';
-import type { Plan } from '../../simulator.ts';
+import type { FailurePage } from '../../sim/internal.ts';
 import { PAGE_PORT } from '../../testing/serve/ports.ts';
-
-export function storyLink(plan: Plan): string {
-  return `http://localhost:${PAGE_PORT}/${storyAddress(plan, packageVersion)}`;
-}
 
 /** A browser cannot run a user's module, so this link contains the story itself. */
 export function failureLink(page: FailurePage): string {

@@ -78,7 +78,7 @@ function parseFaultKinds(option: string, text: string): FaultKind[] {
     const kind = faultKinds.find((candidate) => candidate === faultNameIn('plan', name.trim()));
     if (kind !== undefined) return kind;
     const advice =
-      suggestion(name.trim(), faultKinds) || 'Run `ringlet sim --help` for the valid kinds.';
+      suggestion(name.trim(), faultKinds) || 'Pass --help to list the valid kinds.';
     throw invalid(`Unknown fault kind ${JSON.stringify(name)} in ${option}`, advice);
   });
 }
@@ -112,28 +112,7 @@ export function withLastWriterWins(changes: PlanChanges): PlanChanges {
  */
 export function reproduceCommand(plan: Plan): string {
   const options = differencesOf(plan).map(([option, value]) => `--${option} ${value}`);
-  return [`npx ringlet sim --seed ${plan.seed}`, ...options].join(' ');
-}
-
-/**
- * Returns the URL of the timeline page for a plan, such as
- * `story.html#seed=42&off=loss&set=nodes=3&ringlet=1.2.3`.
- */
-export function storyAddress(plan: Plan, version: string): string {
-  const fields = [['seed', plan.seed], ...differencesOf(plan), ['ringlet', version]];
-  return `story.html#${fields.map((field) => field.join('=')).join('&')}`;
-}
-
-/**
- * Parses the fragment of a URL from {@link storyAddress}, which is the part after `#`.
- * @returns the plan, and the version of Ringlet that created the URL, or `null` if it names none
- * @throws {RingletError} RINGLET_OPTION_INVALID, or any error of {@link drawPlan}
- */
-export function readStoryAddress(hash: string): { plan: Plan; version: string | null } {
-  const fields = new URLSearchParams(hash);
-  const seed = Number(fields.get('seed') || Number.NaN);
-  const changes = parseChanges(fields.getAll('off'), fields.getAll('set'));
-  return { plan: planOf(seed, changes), version: fields.get('ringlet') };
+  return [`npm run verify -- simulator --seed ${plan.seed}`, ...options].join(' ');
 }
 
 /** Returns the `off` and `set` options that turn the seed's own plan into this plan. */

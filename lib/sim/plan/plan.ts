@@ -11,7 +11,17 @@ import type { ClusterOptions } from '../../core/config/cluster-options.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import type { Replication } from '../../core/config/replication.ts';
 
-/** The names of all kinds of faults that the simulator can inject. */
+/**
+ * The names of all kinds of faults that `simulate` can inject.
+ *
+ * - Messages: `loss`, `duplication`, `reordering`, `delay`, `bandwidth`, `clog` (one link stalls) and `swizzle` (many links stall, and resume in another order).
+ * - Network partitions: `partition`, `one-way` and `bridge` (two halves share one node).
+ * - Nodes: `crash`, `thread-death`, `pause`, `slow-node`, `absence` (a long outage) and `lost-send` (a crash between a commit and its response).
+ * - Disks: `power-loss`, `disk-full`, `io-error`, `sync-error`, `slow-disk`, `wipe`, `restore` (an old backup) and `clone` (another node's files).
+ * - Corruption: `rot-record` (a value), `rot-hint`, `rot-journal` (the write-ahead log), `rot-meta` (a node's metadata) and `salvage` (ranges of keys).
+ * - Clocks: `clock-skew`, `clock-jump` and `clock-freeze`.
+ * - Membership: `join`, `leave`, `reweigh` and `remove` (a node that is permanently down).
+ */
 export const faultKinds = [
   'loss',
   'duplication',

@@ -48,6 +48,7 @@ import { mapSessionsOf } from '../plan/map-limits.ts';
 import { clusterOptionsOf, type FaultKind, type Plan } from '../plan/plan.ts';
 import { memberCountMinOf } from '../plan/resize.ts';
 import { zoneOptionsOf } from '../plan/zones.ts';
+import { schedulerOf } from '../world/planned-scheduler.ts';
 import { withForbiddenGlobals } from '../world/forbidden-globals.ts';
 import { joinObservers } from '../world/observers.ts';
 import { type NodeEvent, World, type WorldObserver, type WorldOptions } from '../world/world.ts';
@@ -534,14 +535,4 @@ export function worldOptionsOf(plan: Plan): WorldOptions {
     readsDirectly: true,
     directWriteShare: plan.directWriteShare,
   };
-}
-
-export function schedulerOf(plan: Plan): NonNullable<WorldOptions['scheduler']> {
-  if (plan.scheduler !== 'priority') return { type: plan.scheduler };
-  // A request takes about two steps for the coordinator and two for each replica: one for the
-  // message and one for the reply.
-  const stepsPerRequest = 2 * (plan.n + 1);
-  const requestCount = (plan.durationMs / 1_000) * plan.operationsPerSecond;
-  const stepCount = Math.ceil(requestCount * stepsPerRequest);
-  return { type: 'priority', changePoints: plan.changePoints, stepCount };
 }

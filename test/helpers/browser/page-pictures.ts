@@ -6,11 +6,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, string } from '../../../lib/index.ts';
-import { LocalHttpServer } from '../../../lib/local-cluster/web-ui/local-http-server.ts';
 import { PageServer } from '../../../lib/local-cluster/web-ui/server.ts';
-import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
-import { storyAddress } from '../../../lib/sim/plan/plan-changes.ts';
-import { brokenStoryFiles, failingFields } from './broken-story.ts';
 import { findBrowser, type PictureSize, TestBrowser } from './browser.ts';
 
 const sizes: Readonly<Record<string, PictureSize>> = {
@@ -107,13 +103,6 @@ async function showZones(): Promise<void> {
   await show('12', '.segment.moved', 0);
   await cluster.network.partition([['a', 'e', 'h'], ['c']]);
   await show('split', '.boundary', 2);
-}
-
-async function showStory(): Promise<void> {
-  await using pages = await LocalHttpServer.open({ port: 0, files: await brokenStoryFiles() });
-  await browser.goTo(`${pages.url}${storyAddress(drawPlan(54, failingFields), 'broken')}`);
-  await browser.until(`document.querySelector('#moment') && !document.querySelector('.busy')`);
-  await takePictures('story');
 }
 
 async function takePictures(title: string): Promise<void> {

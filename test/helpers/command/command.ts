@@ -12,6 +12,8 @@ export interface CommandResult {
 }
 
 interface CommandOptions {
+  /** The file of another program than `ringlet`. */
+  readonly program?: string;
   /** The command's stdin. */
   readonly input?: string | Uint8Array;
   /** Node.js flags for the child process. */
@@ -30,9 +32,9 @@ export function commandLine(args: readonly string[]): string[] {
 /** Runs `ringlet` with these arguments and waits for it to exit. */
 export function runCommand(
   args: readonly string[],
-  { input = '', nodeOptions = [], env, signalAfter }: CommandOptions = {},
+  { program = main, input = '', nodeOptions = [], env, signalAfter }: CommandOptions = {},
 ): Promise<CommandResult> {
-  const child = spawn(process.execPath, [...nodeOptions, main, ...args], {
+  const child = spawn(process.execPath, [...nodeOptions, program, ...args], {
     stdio: ['pipe', 'pipe', 'pipe'],
     env: { ...process.env, ...env },
   });

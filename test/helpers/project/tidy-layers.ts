@@ -63,7 +63,6 @@ const ranks: readonly (readonly string[])[] = [
   ['lib/sim/world/'],
   ['lib/sim/faults/'],
   ['lib/sim/checkers/'],
-  ['lib/sim/swarm/'],
   ['lib/sim/'],
   ['workers/system/'],
   ['workers/transport/'],
@@ -181,7 +180,7 @@ interface Refusal {
 
 const refusals: readonly Refusal[] = [
   {
-    paths: ['actors/', 'lib/core/runtime/', 'lib/core/network/', 'lib/core/store/', 'lib/sim/'],
+    paths: ['actors/', 'lib/core/runtime/', 'lib/core/network/', 'lib/core/store/', 'lib/sim/', 'test/simulator/'],
     imports: [],
     names: inexactNames,
     rule: 'no `Math.log`, `Math.sin` and the like, which engines compute differently',

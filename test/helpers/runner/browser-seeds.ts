@@ -2,7 +2,9 @@
  * Simulator runs whose fingerprints must be identical in a browser and in Node.js. This file
  * imports only the simulator's entry point.
  */
-import { drawPlan, runSeed, SimulatedCluster, simulate, string } from '../../../lib/simulator.ts';
+import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
+import { runSeed } from '../../../lib/sim/swarm/run-seed.ts';
+import { SimulatedCluster, simulate, string } from '../../../lib/simulator.ts';
 
 /** Returns the fingerprints of a few seeds, a manually driven cluster and a custom workload. */
 export async function seedFingerprints(): Promise<Record<string, string>> {

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { RingletError } from '../../../lib/index.ts';
 import { runBulkSeed } from '../../../lib/sim/bulk/run-bulk-seed.ts';
-import { drawPlan } from '../../../lib/simulator.ts';
+import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { openSmallCluster } from '../../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

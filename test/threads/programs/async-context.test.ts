@@ -19,7 +19,7 @@ import {
   type MapStore,
   string,
 } from '../../../lib/index.ts';
-import { drawPlan, runSeed, SimulatedCluster, simulate } from '../../../lib/simulator.ts';
+import { SimulatedCluster, simulate } from '../../../lib/simulator.ts';
 import { publicCallbacks } from '../../helpers/docs/public-callbacks.ts';
 import { unpackCluster } from '../../helpers/migration/archived-cluster.ts';
 import { SharedProcess } from '../../helpers/shared/shared-process.ts';
@@ -369,11 +369,6 @@ const standaloneCases: Cases<null> = {
       const cluster = SimulatedCluster.open({ nodes: 3, trace: see });
       return storage.run('driver', () => cluster.settle(cluster.map('m').set('k', 1)));
     },
-  },
-  'the hooks of a seed': {
-    covers: ['RunHooks.onWorld', 'RunHooks.trace'],
-    isExclusive: true,
-    run: async (_, { see }) => runSeed(drawPlan(1), { onWorld: see, trace: see }),
   },
 };
 

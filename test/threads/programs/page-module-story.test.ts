@@ -65,23 +65,8 @@ testWithBrowser("web UI: a module's story has a lane for each instance", async (
     '0.500 ssecond',
   );
   t.is(await browser.evaluate(`document.querySelectorAll('img').length`), 0);
-  t.false(await browser.evaluate(`document.querySelector('#ring').checkVisibility()`));
 
   await browser.evaluate(`location.hash = '${hash.slice(0, 30)}'`);
   await browser.until(`document.querySelector('#summary').textContent.includes('is incomplete')`);
-  await browser.evaluate(`location.hash = '#seed=578'`);
-  await browser.until(`document.querySelector('#moment')?.checkVisibility() && ${ARTICLE} === ''`);
-
-  // The links of Ringlet 0.10.0 have another path, no field name and no lanes.
-  const earlier = [
-    { atMs: 0, text: 'kill b' },
-    { atMs: 500, endMs: 900, text: 'call' },
-  ];
-  const old = hashOf({ ...story, sections: [{ heading: 'All', rows: earlier, omittedCount: 0 }] });
-  await browser.goTo(`${page.url}failure.html${old.replace('story=', '')}`);
-  await browser.until(`${ARTICLE}.includes('größer')`);
-  t.deepEqual(await browser.evaluate(LANES), [
-    ['module', 'call 50% 40%'],
-    ['cluster', 'kill b 0% 0%'],
-  ]);
+  t.is(await browser.evaluate(ARTICLE), '');
 });

@@ -1,26 +1,22 @@
-/** Tests the plans, totals, sweeps and replays of `ringlet sim`, using fake simulation runs. */
+/** Tests the plans, totals, sweeps and replays of Ringlet's own suite, using fake simulation runs. */
 import { mock } from 'node:test';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { replay } from '../../../lib/cli/seed-runner/replay.ts';
 import {
-  pageLine,
   RunTotals,
   type SeedFailure,
   wrapWords,
 } from '../../../lib/cli/seed-runner/report.ts';
 import { type Runner, sweep } from '../../../lib/cli/seed-runner/sweep.ts';
 import run, { type SeedRunner } from '../../../lib/cli/seed-runner/worker.ts';
-import { storyLink } from '../../../lib/local-cluster/web-ui/story-link.ts';
 import { BULK_CHECKER } from '../../../lib/sim/bulk/play-workload.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
 import {
   parseChanges,
   planOf,
-  readStoryAddress,
   reproduceCommand,
-  storyAddress,
 } from '../../../lib/sim/plan/plan-changes.ts';
 import type { SeedReport, Violation } from '../../../lib/sim/swarm/run-seed.ts';
 import { FULL_SWEEP_SEED_COUNT, requiredSometimes } from '../../../lib/sim/swarm/sometimes.ts';
@@ -138,7 +134,7 @@ test('sim: --set rejects out-of-range values and unknown fields', (t) => {
 
 /** The changes in a command that {@link reproduceCommand} printed. */
 function changesOf(command: string): { seed: number; off: string[]; set: string[] } {
-  const [seed, ...options] = command.replace(/^npx ringlet sim --seed /, '').split(' ');
+  const [seed, ...options] = command.replace(/^npm run verify -- simulator --seed /, '').split(' ');
   const off: string[] = [];
   const set: string[] = [];
   for (let index = 0; index < options.length; index += 2) {
@@ -160,21 +156,19 @@ const overrides = fc.record(
 );
 
 testProp(
-  'sim: the printed command and link reproduce the same simulation plan [slow]',
+  'sim: the printed command reproduces the same simulation plan [slow]',
   [fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), overrides],
   (t, seed, fields) => {
     const plan = planOf(seed, { fields: { threads: 1, ...fields }, off: [], on: [] });
     const { seed: given, off, set } = changesOf(reproduceCommand(plan));
     t.deepEqual(planOf(given, parseChanges(off, set)), plan);
-    const [, hash] = storyAddress(plan, '1.2.3').split('#');
-    t.deepEqual(readStoryAddress(hash!), { plan, version: '1.2.3' });
   },
 );
 
 test('sim: the reproduce command lists only the options that differ from those of the seed', (t) => {
   const drawn = [...Array(50).keys()].map((seed) => drawPlan(seed));
   const plan = drawn.find(({ faults }) => faults.length > 2 && faults.length < 10)!;
-  const command = `npx ringlet sim --seed ${plan.seed}`;
+  const command = `npm run verify -- simulator --seed ${plan.seed}`;
   t.is(reproduceCommand(plan), command);
   const [first, second, ...others] = plan.faults;
   t.is(reproduceCommand({ ...plan, faults: others }), `${command} --off ${first},${second}`);
@@ -336,9 +330,8 @@ test('sim: a sweep reports each failed seed with its reproduce command and conti
     timeMs: 34.5,
     fingerprint: '0000000000000007',
     command: reproduceCommand({ ...drawPlan(7), faults: [] }),
-    page: storyLink({ ...drawPlan(7), faults: [] }),
   });
-  t.deepEqual(remarks.slice(0, 9), [
+  t.deepEqual(remarks.slice(0, 8), [
     'FAIL  I1 lost write  seed 3  step 12  34.500 ms',
     '      b/k1: w7 is gone',
     '      | 1.000 ms  nemesis: crash, a',
@@ -346,7 +339,6 @@ test('sim: a sweep reports each failed seed with its reproduce command and conti
     '      |     at y',
     '      fingerprint 0000000000000003',
     `      reproduce: ${reproduceCommand({ ...drawPlan(3), faults: [] })}`,
-    `      ${pageLine(storyLink({ ...drawPlan(3), faults: [] }))}`,
     'FAIL  I1 lost write  seed 7  step 12  34.500 ms',
   ]);
 });

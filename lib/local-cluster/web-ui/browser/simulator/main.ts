@@ -1,17 +1,13 @@
 /**
- * The browser entry point of the pages that run the simulator: the timeline of a seed or of a module's
- * failure (`story.html`), and the interactive simulated cluster. The timeline page also loads this script in
- * a web worker to run the seed.
+ * The browser entry point of the pages that need no real cluster: the story of a module's failure (`story.html`), and
+ * the interactive simulated cluster.
  */
 import { setText } from '../dom.ts';
 import { showCluster } from '../page.ts';
-import { openStory, serveRecordings } from '../story/open-story.ts';
+import { openStory } from '../story/module-story.ts';
 import { openSimulatedSource } from './simulated-source.ts';
 
 declare global {
-  /** The package version, which the bundler substitutes at build time. */
-  const RINGLET_VERSION: string;
-
   /** Nonstandard members of `Error` that the simulator uses if the JavaScript engine has them. */
   interface ErrorConstructor {
     captureStackTrace?(target: object, above?: unknown): void;
@@ -19,10 +15,8 @@ declare global {
   }
 }
 
-if (typeof document === 'undefined') {
-  serveRecordings();
-} else if (document.getElementById('timeline') !== null) {
-  openStory((document.currentScript as HTMLScriptElement).src);
+if (document.getElementById('failure') !== null) {
+  openStory();
 } else {
   setText(document.querySelector('h1')!, 'Ringlet: simulated cluster');
   showCluster(openSimulatedSource());

@@ -32,7 +32,7 @@ export function createLanes(
         .map((row) => [`${row.atMs} ${row.text}`, row]),
     ).values(),
   ];
-  const lanes = story.lanes ?? lanesOfEarlierRelease(rows);
+  const { lanes = [] } = story;
   const times = [...calls, ...lanes.flatMap(({ faults }) => faults)].flatMap(
     ({ atMs, endMs = atMs }) => [Math.max(0, atMs), Math.max(0, endMs)],
   );
@@ -100,15 +100,6 @@ export function createLanes(
   const legend = html('div', { class: 'key' }, ...keys);
   const attributes = { id: 'lanes', 'aria-label': 'Calls and faults' };
   return { element: html('section', attributes, ...drawn, axis, legend), bars };
-}
-
-/** A story of Ringlet 0.10.0 has no instances, and does not say how long its faults lasted. */
-function lanesOfEarlierRelease(rows: readonly StoryRow[]): StoryLane[] {
-  const events = rows.filter(({ endMs }) => endMs === undefined);
-  return [
-    { name: 'module', faults: [] },
-    { name: 'cluster', faults: events.map((row) => ({ ...row, endMs: row.atMs })) },
-  ];
 }
 
 /** Returns the next whole number of milliseconds that is 1, 2 or 5 times a power of ten. */

@@ -1,4 +1,5 @@
-/** Shows the story of a failure of `ringlet sim --workload`. A browser cannot run the module, so the URL contains the story. */
+/** Shows the story of a failure of `ringlet sim`. A browser cannot run the module, so the URL contains the story. */
+import { messageOf } from '../../../../core/errors.ts';
 import {
   type FailurePage,
   formatSeconds,
@@ -8,13 +9,27 @@ import {
 import { byId, html, setText } from '../dom.ts';
 import { createLanes } from './lanes.ts';
 
-/** Returns the story in a URL, or `null` if the URL names a seed. The links of Ringlet 0.10.0 have no field name. */
-export function encodedStoryOf({ pathname, hash }: Location): string | null {
-  if (hash.startsWith('#story=')) return hash.slice('#story='.length);
-  return pathname.endsWith('/failure.html') && !hash.includes('=') ? hash.slice(1) : null;
+const PREFIX = '#story=';
+
+/** Shows the story that the URL holds, now and whenever the URL changes. */
+export function openStory(): void {
+  const open = async (): Promise<void> => {
+    const { hash } = location;
+    byId('failure').replaceChildren();
+    try {
+      if (!hash.startsWith(PREFIX))
+        throw new Error('This page shows a failure. Open the link that `ringlet sim` has printed.');
+      const failure = await readFailure(hash.slice(PREFIX.length));
+      if (location.hash === hash) showFailure(failure);
+    } catch (error) {
+      if (location.hash === hash) setText(byId('summary'), messageOf(error));
+    }
+  };
+  addEventListener('hashchange', open);
+  void open();
 }
 
-export async function readFailure(text: string): Promise<FailurePage> {
+async function readFailure(text: string): Promise<FailurePage> {
   try {
     const binary = atob(text.replaceAll('-', '+').replaceAll('_', '/'));
     const compressed = new Blob([Uint8Array.from(binary, (character) => character.charCodeAt(0))]);
@@ -23,13 +38,13 @@ export async function readFailure(text: string): Promise<FailurePage> {
     ).json();
   } catch (cause) {
     throw new Error(
-      'This link is incomplete. Copy all of it from the output of `ringlet sim --workload`.',
+      'This link is incomplete. Copy all of it from the output of `ringlet sim`.',
       { cause },
     );
   }
 }
 
-export function showFailure({ title, story, command }: FailurePage): void {
+function showFailure({ title, story, command }: FailurePage): void {
   const { sections, observations, problem, notes = [] } = story;
   const selected = html('p', { id: 'selected-call', class: 'quiet', role: 'status' });
   const tableRows = new Map<StoryRow, HTMLElement>();
