@@ -50,6 +50,14 @@ export { SimulatedDisk } from './disk/disk.ts';
 export type { CommittedPut } from './disk/disk-file.ts';
 export { createInstantBudget } from './instant-budget.ts';
 export {
+  isSameProblem,
+  lowering,
+  type Move,
+  removing,
+  type Shrunk,
+  shrinkSteps,
+} from './shrinker.ts';
+export {
   type FailurePage,
   formatSeconds,
   formatStory,
@@ -60,14 +68,6 @@ export {
   type StoryRow,
   sectionOf,
 } from './story.ts';
-export {
-  isSameProblem,
-  lowering,
-  type Move,
-  removing,
-  type Shrunk,
-  shrinkSteps,
-} from './swarm/shrinker.ts';
 export { Fingerprint } from './world/fingerprint.ts';
 export { joinObservers } from './world/observers.ts';
 export { storedKeys } from './world/stored-keys.ts';

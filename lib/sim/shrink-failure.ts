@@ -6,10 +6,10 @@ import { describeResult, isOfMap } from '../cluster/history/request-text.ts';
 import { messageOf } from '../core/errors.ts';
 import { describeKey } from '../core/protocol/describe.ts';
 import { isLinkKind } from './faults/link-faults.ts';
+import { isSameProblem, lowering, removing, shrink } from './shrinker.ts';
 import type { ShrunkFailure, SimulateFailure, SimulateOptions } from './simulate-options.ts';
 import { SeedRun } from './simulated-run.ts';
 import { formatSeconds, formatStory, STORY_LIMITS, sectionOf } from './story.ts';
-import { isSameProblem, lowering, removing, shrink } from './swarm/shrinker.ts';
 
 type Case = ShrunkFailure['options'];
 

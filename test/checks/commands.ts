@@ -1,8 +1,8 @@
 /** The checks that are commands, with their tiers and arguments. */
 import path from 'node:path';
-import { FULL_SWEEP_SEED_COUNT } from '../../lib/sim/swarm/sometimes.ts';
 import { suites } from '../faults/suites.ts';
 import { projectFolder, readText } from '../helpers/project/project-files.ts';
+import { FULL_SWEEP_SEED_COUNT } from '../simulator/swarm/sometimes.ts';
 import { quickModulesEnv } from '../together/batch.ts';
 import { type CommandCheck, type Tier, words } from './check.ts';
 import { programs } from './programs.ts';

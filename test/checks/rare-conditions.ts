@@ -1,8 +1,8 @@
 /**
  * Combines the shards of the full simulator sweep. It exits with status 1 if a shard has no complete
- * result, or if no shard has reached a condition that `lib/sim/swarm/sometimes.ts` requires.
+ * result, or if no shard has reached a condition that `test/simulator/swarm/sometimes.ts` requires.
  */
-import { FULL_SWEEP_SEED_COUNT } from '../../lib/sim/swarm/sometimes.ts';
+import { FULL_SWEEP_SEED_COUNT } from '../simulator/swarm/sometimes.ts';
 import { sweepShards } from './commands.ts';
 import { logFileOf, readLines } from './results.ts';
 

@@ -82,7 +82,7 @@ function withoutAssertions(mutant: Mutant): Mutant {
     by: 'if (false)',
   };
   const unchecked = {
-    file: 'lib/sim/bulk/deployment.ts',
+    file: 'test/simulator/bulk/deployment.ts',
     replace: 'this.onViolation(problem)',
     by: 'void problem',
   };

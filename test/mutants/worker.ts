@@ -42,9 +42,9 @@ async function simulate(run: HuntRun): Promise<Found[]> {
 
 async function runInWorld({ seed, plan, isTwice, bulkInvariants }: HuntRun) {
   const { drawPlan } = await import('../../lib/sim/plan/draw-plan.ts');
-  const { runSeed } = await import('../../lib/sim/swarm/run-seed.ts');
-  const { runSeedTwice } = await import('../../lib/sim/swarm/determinism.ts');
-  const { runBulkSeed } = await import('../../lib/sim/bulk/run-bulk-seed.ts');
+  const { runSeed } = await import('../simulator/swarm/run-seed.ts');
+  const { runSeedTwice } = await import('../simulator/swarm/determinism.ts');
+  const { runBulkSeed } = await import('../simulator/bulk/run-bulk-seed.ts');
   const run = isTwice ? runSeedTwice : runSeed;
   // A mutant runs with zones only if its plan asks for them.
   const drawn = drawPlan(seed, { zones: 0, ...plan });

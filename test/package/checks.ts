@@ -151,7 +151,17 @@ export const commandChecks: readonly PackageCheck[] = [
     title: 'the installed CLI runs `ringlet sim` with a module',
     advice: commandAdvice,
     check: async (run) => {
-      const { stdout } = await run('npx', '--no', 'ringlet', '--', 'sim', 'search.mjs', '--seeds', '1', '--json');
+      const { stdout } = await run(
+        'npx',
+        '--no',
+        'ringlet',
+        '--',
+        'sim',
+        'search.mjs',
+        '--seeds',
+        '1',
+        '--json',
+      );
       assert.equal((JSON.parse(stdout) as { seeds: number }).seeds, 1);
     },
   },

@@ -5,10 +5,10 @@
 import test from 'ava';
 import { json } from '../../lib/index.ts';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
-import { checkAvailability } from '../../lib/sim/swarm/availability/availability.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 import { seed } from '../helpers/runner/seed.ts';
+import { checkAvailability } from '../simulator/swarm/availability/availability.ts';
 
 const keys = Array.from({ length: 12 }, (_, index) => `k${index}`);
 

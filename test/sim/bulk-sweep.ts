@@ -1,11 +1,11 @@
 /** Runs only the bulk run of many seeds, in one thread. It exits with status 1 if a seed fails. */
 
 import { Command } from 'commander';
-import { runBulkSeed } from '../../lib/sim/bulk/run-bulk-seed.ts';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { runHostSeed } from '../helpers/real-host/run-host-seed.ts';
 import { startWatchdog } from '../helpers/runner/watchdog.ts';
+import { runBulkSeed } from '../simulator/bulk/run-bulk-seed.ts';
 
 const { from, seeds, only, story, realHost, trace } = new Command('npm run verify -- bulk-sweep')
   .description(

@@ -1,8 +1,8 @@
 /** Tests the bulk run of a seed, and the linearizability checker that it uses. */
 import test from 'ava';
-import { runBulkSeed } from '../../lib/sim/bulk/run-bulk-seed.ts';
-import { ABSENT, RegisterHistory } from '../../lib/sim/checkers/register-history.ts';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
+import { runBulkSeed } from '../simulator/bulk/run-bulk-seed.ts';
+import { ABSENT, RegisterHistory } from '../simulator/checkers/register-history.ts';
 
 test('the bulk run of seed 2 passes, and its hooks do not change it [slow]', async (t) => {
   const report = await runBulkSeed(drawPlan(2));

@@ -4,9 +4,9 @@
  */
 import test from 'ava';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
-import { runSeedTwice } from '../../lib/sim/swarm/determinism.ts';
-import { runSeed } from '../../lib/sim/swarm/run-seed.ts';
 import type { World } from '../../lib/sim/world/world.ts';
+import { runSeedTwice } from '../simulator/swarm/determinism.ts';
+import { runSeed } from '../simulator/swarm/run-seed.ts';
 
 /** Quick seeds that together have nearly all kinds of faults, and 3 to 15 nodes. */
 const SEEDS = [8, 17, 18, 19, 29];

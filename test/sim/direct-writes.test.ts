@@ -10,14 +10,14 @@ import { directPut, MessageKind } from '../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { findItem } from '../../lib/maps/contract/format/item.ts';
 import { Sequencer } from '../../lib/maps/sequencer/sequencer.ts';
-import type { Plan } from '../../lib/sim/plan/plan.ts';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
-import { runSeed } from '../../lib/sim/swarm/run-seed.ts';
+import type { Plan } from '../../lib/sim/plan/plan.ts';
 import { coordinatedRecordOf } from '../helpers/cluster/item-bytes.ts';
 import { a, b, c, nodesOn } from '../helpers/cluster/on-disks.ts';
 import { type FixtureOptions, VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 import test from '../helpers/runner/serial.ts';
 import { bytesOf, textOf } from '../helpers/store/store-fixture.ts';
+import { runSeed } from '../simulator/swarm/run-seed.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -1,5 +1,5 @@
 /**
- * Tests map indexes in virtual time. `lib/sim/bulk/range-workload.ts` checks them under faults.
+ * Tests map indexes in virtual time. `test/simulator/bulk/range-workload.ts` checks them under faults.
  */
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';

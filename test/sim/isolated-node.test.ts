@@ -2,8 +2,8 @@
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { LocatedKey } from '../../lib/sim/plan/buckets.ts';
-import { isServableWithout } from '../../lib/sim/swarm/isolated-node.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
+import { isServableWithout } from '../simulator/swarm/isolated-node.ts';
 
 /** Opens four nodes, of which the one without a replica of the key counts as isolated. */
 function open() {

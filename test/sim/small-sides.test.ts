@@ -3,9 +3,9 @@ import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { DISK_PREFIX } from '../../lib/core/ring/disks.ts';
 import { string } from '../../lib/index.ts';
-import { checkWritableSides } from '../../lib/sim/swarm/writable-sides.ts';
 import { World } from '../../lib/sim/world/world.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
+import { checkWritableSides } from '../simulator/swarm/writable-sides.ts';
 
 /** These nodes are not neighbors of each other. */
 const SIDE = ['a', 'p', 'n30'];

@@ -6,11 +6,11 @@ import test from 'ava';
 import { bucketPrefix } from '../../lib/core/base/address.ts';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
 import { faultKinds } from '../../lib/sim/plan/plan.ts';
-import { checkServed } from '../../lib/sim/swarm/liveness.ts';
-import { runSeed } from '../../lib/sim/swarm/run-seed.ts';
 import { World } from '../../lib/sim/world/world.ts';
 import { seed as sweepSeed } from '../helpers/runner/seed.ts';
 import { describeViolation } from '../helpers/runner/swarm.ts';
+import { checkServed } from '../simulator/swarm/liveness.ts';
+import { runSeed } from '../simulator/swarm/run-seed.ts';
 
 /** These seeds range from few to nearly all kinds of faults, with up to 29 nodes to stay fast. */
 const FIXED_SEEDS = [5, 6, 8, 9, 12, 14];

@@ -1,4 +1,4 @@
-/** The changes that `map.watch` reports, in virtual time. `lib/sim/bulk/watch-check.ts` checks them under faults. */
+/** The changes that `map.watch` reports, in virtual time. `test/simulator/bulk/watch-check.ts` checks them under faults. */
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterMap, ItemChange, ItemChanges, ItemKey } from '../../lib/index.ts';

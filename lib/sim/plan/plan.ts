@@ -1,7 +1,7 @@
 /**
  * The plan of a simulation run: a flat object that describes the cluster, the workload and the
  * enabled faults. Because it is plain data, a plan can be printed, overridden field by field, and
- * shrunk to a minimal failing case (`lib/sim/swarm/shrink.ts`).
+ * shrunk to a minimal failing case.
  *
  * `lib/sim/plan/draw-plan.ts` generates a plan from a seed.
  */

@@ -1,6 +1,7 @@
 /** The scheduler that a plan asks for. */
-import type { WorldOptions } from './world.ts';
+
 import type { Plan } from '../plan/plan.ts';
+import type { WorldOptions } from './world.ts';
 
 export function schedulerOf(plan: Plan): NonNullable<WorldOptions['scheduler']> {
   if (plan.scheduler !== 'priority') return { type: plan.scheduler };

@@ -23,7 +23,6 @@ const scenes = {
   100: () => showOverview(100),
   1000: () => showOverview(1000),
   zones: showZones,
-  story: showStory,
 };
 
 const [folder = 'pictures', ...wanted] = process.argv.slice(2);

@@ -180,7 +180,14 @@ interface Refusal {
 
 const refusals: readonly Refusal[] = [
   {
-    paths: ['actors/', 'lib/core/runtime/', 'lib/core/network/', 'lib/core/store/', 'lib/sim/', 'test/simulator/'],
+    paths: [
+      'actors/',
+      'lib/core/runtime/',
+      'lib/core/network/',
+      'lib/core/store/',
+      'lib/sim/',
+      'test/simulator/',
+    ],
     imports: [],
     names: inexactNames,
     rule: 'no `Math.log`, `Math.sin` and the like, which engines compute differently',

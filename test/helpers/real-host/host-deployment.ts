@@ -11,13 +11,13 @@ import type { Ring } from '../../../lib/core/ring/ring.ts';
 import type { Probe } from '../../../lib/core/runtime/actor.ts';
 import { Cluster } from '../../../lib/index.ts';
 import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
-import { drawPaging } from '../../../lib/sim/bulk/client-limits.ts';
-import { Deployment, type NodeFaults } from '../../../lib/sim/bulk/deployment.ts';
 import type { SharedDirectory } from '../../../lib/virtual-host/shared-directory.ts';
 import { VirtualMachine } from '../../../lib/virtual-host/virtual-machine.ts';
 import { VirtualProcess } from '../../../lib/virtual-host/virtual-process.ts';
 import type { ThreadHost } from '../../../workers/internal.ts';
 import { RemoteClient } from '../../../workers/transport/remote-client.ts';
+import { drawPaging } from '../../simulator/bulk/client-limits.ts';
+import { Deployment, type NodeFaults } from '../../simulator/bulk/deployment.ts';
 import type { HostPlan } from './host-plan.ts';
 import { HostProcess, sleepIn } from './host-process.ts';
 

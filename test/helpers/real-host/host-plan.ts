@@ -1,7 +1,7 @@
 /** Draws the cluster, the processes and the faults with which a seed runs a workload on the real host. */
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { ClusterOptions } from '../../../lib/index.ts';
-import { drawRunningCountMax } from '../../../lib/sim/bulk/client-limits.ts';
+import { drawRunningCountMax } from '../../simulator/bulk/client-limits.ts';
 
 export const FAULT_KINDS = [
   ...['kill node', 'freeze node', 'slow disk', 'partition', 'lossy links', 'kill thread'],

@@ -7,27 +7,27 @@
 import { UNRESPONSIVE_MS } from '../../../lib/client/node-health.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
-import { drawScenario } from '../../../lib/sim/bulk/bystander-scenario.ts';
+import { loadInlineHost } from '../../../workers/internal.ts';
+import { preloadServices } from '../../../workers/transport/load-service.ts';
+import { drawScenario } from '../../simulator/bulk/bystander-scenario.ts';
 import {
   BYSTANDER_CHECKER,
   BYSTANDER_MS_MAX,
   BystanderWorkload,
-} from '../../../lib/sim/bulk/bystander-workload.ts';
+} from '../../simulator/bulk/bystander-workload.ts';
 import {
   playRounds,
   playSteps,
   runMsMaxOf,
   WORKLOADS,
   type WorkloadKind,
-} from '../../../lib/sim/bulk/play-workload.ts';
-import { keyTypeOfSeed, variantsOf } from '../../../lib/sim/bulk/query-variants.ts';
-import { type BulkReport, runSelected } from '../../../lib/sim/bulk/run-bulk-seed.ts';
-import type { WorkloadOptions } from '../../../lib/sim/bulk/workload.ts';
-import { DEFERRED_CHECKER } from '../../../lib/sim/checkers/deferred-checker.ts';
-import type { Violation } from '../../../lib/sim/swarm/run-seed.ts';
-import { SwarmProbe } from '../../../lib/sim/swarm/swarm-probe.ts';
-import { loadInlineHost } from '../../../workers/internal.ts';
-import { preloadServices } from '../../../workers/transport/load-service.ts';
+} from '../../simulator/bulk/play-workload.ts';
+import { keyTypeOfSeed, variantsOf } from '../../simulator/bulk/query-variants.ts';
+import { type BulkReport, runSelected } from '../../simulator/bulk/run-bulk-seed.ts';
+import type { WorkloadOptions } from '../../simulator/bulk/workload.ts';
+import { DEFERRED_CHECKER } from '../../simulator/checkers/deferred-checker.ts';
+import type { Violation } from '../../simulator/swarm/run-seed.ts';
+import { SwarmProbe } from '../../simulator/swarm/swarm-probe.ts';
 import { DEADLINE_CHECKER, DeadlineWorkload, drawDeadlineScenario } from './deadline-workload.ts';
 import { HostDeployment } from './host-deployment.ts';
 import { HostFaults } from './host-faults.ts';

@@ -3,8 +3,8 @@
  * imports only the simulator's entry point.
  */
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
-import { runSeed } from '../../../lib/sim/swarm/run-seed.ts';
 import { SimulatedCluster, simulate, string } from '../../../lib/simulator.ts';
+import { runSeed } from '../../simulator/swarm/run-seed.ts';
 
 /** Returns the fingerprints of a few seeds, a manually driven cluster and a custom workload. */
 export async function seedFingerprints(): Promise<Record<string, string>> {

@@ -1,5 +1,5 @@
 /** Readable failure reports for simulator tests. */
-import type { SeedReport } from '../../../lib/sim/swarm/run-seed.ts';
+import type { SeedReport } from '../../simulator/swarm/run-seed.ts';
 
 /**
  * Formats a run's invariant violation with the command that reproduces it, or returns `null` if

@@ -107,6 +107,6 @@ export const availabilityMutants: readonly Mutant[] = [
     'liveness-uses-old-ring',
     'the checker expects a quorum from nodes that have left the ring',
     'judged by the new ring',
-    ['lib/sim/swarm/liveness.ts', ' || !hasQuorum()'],
+    ['test/simulator/swarm/liveness.ts', ' || !hasQuorum()'],
   ),
 ];

@@ -298,7 +298,7 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'checker-forgets-expiry',
     'the checker lets a write see an item after a read has seen its expiry',
     'sees an expiry',
-    ['lib/sim/checkers/serial-model.ts', '!isSeenExpired(item)', 'true'],
+    ['test/simulator/checkers/serial-model.ts', '!isSeenExpired(item)', 'true'],
   ),
   expiry(
     'retry-passes-removed-entry',

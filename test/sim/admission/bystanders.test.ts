@@ -1,9 +1,9 @@
 /** Runs each disturbance of I37, and tests that the calls which it holds up do not delay the other calls of their client. */
 import test from 'ava';
-import { drawScenario } from '../../../lib/sim/bulk/bystander-scenario.ts';
-import { DISTURBANCES, type Disturbance } from '../../../lib/sim/bulk/disturbances.ts';
-import { runBystanders } from '../../../lib/sim/bulk/run-bystanders.ts';
 import { seed } from '../../helpers/runner/seed.ts';
+import { drawScenario } from '../../simulator/bulk/bystander-scenario.ts';
+import { DISTURBANCES, type Disturbance } from '../../simulator/bulk/disturbances.ts';
+import { runBystanders } from '../../simulator/bulk/run-bystanders.ts';
 
 const SIZE = 600;
 const LARGE_SIZE = 5_000;

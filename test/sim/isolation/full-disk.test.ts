@@ -1,11 +1,11 @@
 /** Tests reads while a full disk leaves a commit pending. The seeds once showed a torn state. */
 import test from 'ava';
 import { RingletError } from '../../../lib/index.ts';
-import { runBulkSeed } from '../../../lib/sim/bulk/run-bulk-seed.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { openSmallCluster } from '../../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
+import { runBulkSeed } from '../../simulator/bulk/run-bulk-seed.ts';
 
 const seeds = {
   'an index count and a later snapshot agree on an unapplied transaction': 205,

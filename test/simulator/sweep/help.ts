@@ -1,8 +1,9 @@
 /** The reference section of the suite's help, which lists fault types, plan fields, output fields and exit statuses. */
-import { wrapWords } from '../../../lib/cli/seed-runner/report.ts';
+
 import { faultKinds } from '../../../lib/sim/plan/plan.ts';
-import { FULL_SWEEP_SEED_COUNT } from '../../../lib/sim/swarm/sometimes.ts';
 import { exitStatuses } from '../../../lib/terminal/help-format.ts';
+import { FULL_SWEEP_SEED_COUNT } from '../swarm/sometimes.ts';
+import { wrapWords } from './report.ts';
 
 export function suiteHelp(): string {
   return `

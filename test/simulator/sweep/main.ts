@@ -2,15 +2,15 @@
 import { availableParallelism } from 'node:os';
 import { statusAfter } from '../../../lib/cli/program.ts';
 import { checkLastSeed, checkSeedOptions, rejectOptions } from '../../../lib/cli/seed-options.ts';
-import { parseChanges, planOf } from '../../../lib/sim/plan/plan-changes.ts';
 import { ExitStatus, finishCommand, listenForInterrupts } from '../../../lib/terminal/exit.ts';
 import { addValue, integer, JSON_DESCRIPTION } from '../../../lib/terminal/options.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { RingletCommand } from '../../../lib/terminal/ringlet-command.ts';
 import type { Terminal } from '../../../lib/terminal/with-cluster.ts';
+import { parseChanges, planOf } from '../plan/plan-changes.ts';
 import { suiteHelp } from './help.ts';
-import { replay } from '../../../lib/cli/seed-runner/replay.ts';
-import { sweep } from '../../../lib/cli/seed-runner/sweep.ts';
+import { replay } from './replay.ts';
+import { sweep } from './sweep.ts';
 
 interface SuiteArguments {
   readonly seeds?: number;
@@ -61,46 +61,48 @@ async function runSuite(given: SuiteArguments, terminal: Terminal): Promise<Exit
 }
 
 const command = new RingletCommand('npm run verify -- simulator')
-    .description("Run simulated clusters with random faults, and check that Ringlet's guarantees hold. A seed determines the plan of a run: its cluster, workload and faults.")
-    .option(
-      '--off <kinds>',
-      'disable these comma-separated faults, such as loss,crash; repeatable',
-      addValue,
-      [],
-    )
-    .option(
-      '--set <name=value>',
-      "override a field of each seed's plan, such as nodes=3; repeatable",
-      addValue,
-      [],
-    )
-    .option('--json', JSON_DESCRIPTION)
-    .optionsGroup('Options for many seeds:')
-    .option(
-      '--seeds <count>',
-      `run this many consecutive seeds (default: ${DEFAULT_SEED_COUNT})`,
-      integer(1, SEED_MAX),
-    )
-    .option('--from <seed>', 'first seed (default: 0)', seed)
-    .option('--jobs <count>', 'number of threads (default: one per core)', integer(1, 256))
-    .option(
-      '--last-writer-wins',
-      'also run each seed with last-writer-wins and skewed clocks, to show how many writes that mode loses',
-    )
-    .optionsGroup('Options for one seed:')
-    .option('--seed <number>', 'run this seed, and print its plan and results', seed)
-    .option(
-      '--trace [filter]',
-      'print messages, node activity, faults and requests; a filter such as get,crash keeps only the lines that contain one of its words',
-    )
-    .option(
-      '--break-at-step <number>',
-      'stop before this step (as numbered by --trace), print the state of every node, and break into an attached debugger',
-      integer(1, SEED_MAX),
-    )
-    .option('--shrink', 'search for the smallest run that fails in the same way')
-    .addHelpText('after', suiteHelp)
-    .exitOverride();
+  .description(
+    "Run simulated clusters with random faults, and check that Ringlet's guarantees hold. A seed determines the plan of a run: its cluster, workload and faults.",
+  )
+  .option(
+    '--off <kinds>',
+    'disable these comma-separated faults, such as loss,crash; repeatable',
+    addValue,
+    [],
+  )
+  .option(
+    '--set <name=value>',
+    "override a field of each seed's plan, such as nodes=3; repeatable",
+    addValue,
+    [],
+  )
+  .option('--json', JSON_DESCRIPTION)
+  .optionsGroup('Options for many seeds:')
+  .option(
+    '--seeds <count>',
+    `run this many consecutive seeds (default: ${DEFAULT_SEED_COUNT})`,
+    integer(1, SEED_MAX),
+  )
+  .option('--from <seed>', 'first seed (default: 0)', seed)
+  .option('--jobs <count>', 'number of threads (default: one per core)', integer(1, 256))
+  .option(
+    '--last-writer-wins',
+    'also run each seed with last-writer-wins and skewed clocks, to show how many writes that mode loses',
+  )
+  .optionsGroup('Options for one seed:')
+  .option('--seed <number>', 'run this seed, and print its plan and results', seed)
+  .option(
+    '--trace [filter]',
+    'print messages, node activity, faults and requests; a filter such as get,crash keeps only the lines that contain one of its words',
+  )
+  .option(
+    '--break-at-step <number>',
+    'stop before this step (as numbered by --trace), print the state of every node, and break into an attached debugger',
+    integer(1, SEED_MAX),
+  )
+  .option('--shrink', 'search for the smallest run that fails in the same way')
+  .addHelpText('after', suiteHelp)
+  .exitOverride();
 
 const signal = listenForInterrupts();
 let status: ExitStatus = ExitStatus.Ok;

@@ -11,8 +11,8 @@ import { parseFault } from '../../../lib/scenarios/parse-fault.ts';
 import { faultAt } from '../../../lib/scenarios/player.ts';
 import { type RunCase, timelineMoves } from '../../../lib/scenarios/timeline-moves.ts';
 import { Topology } from '../../../lib/scenarios/topology.ts';
-import { parseChanges } from '../../../lib/sim/plan/plan-changes.ts';
-import { shrink, shrinkSteps } from '../../../lib/sim/swarm/shrinker.ts';
+import { shrink, shrinkSteps } from '../../../lib/sim/shrinker.ts';
+import { parseChanges } from '../../simulator/plan/plan-changes.ts';
 
 const nodesOf = (count: number, zoneCount = 0) =>
   Array.from({ length: count }, (_, index) => ({

@@ -1,7 +1,7 @@
 /** Tests that the checker for strict serializability treats an expiry as a delete by the first operation that depends on it. */
 import test from 'ava';
-import { type Operation, SerialHistory } from '../../../lib/sim/checkers/serial-history.ts';
-import type { Step } from '../../../lib/sim/checkers/serial-model.ts';
+import { type Operation, SerialHistory } from '../../simulator/checkers/serial-history.ts';
+import type { Step } from '../../simulator/checkers/serial-model.ts';
 
 const set = (key: string, id: number, expiresMs = Number.POSITIVE_INFINITY): Step => ({
   kind: 'set',

@@ -1,6 +1,6 @@
 /** Tests how the checker of unique indexes judges an item that is read after its deletion. */
 import test from 'ava';
-import { UniqueHistory } from '../../../lib/sim/checkers/unique-history.ts';
+import { UniqueHistory } from '../../simulator/checkers/unique-history.ts';
 
 function checkReadAfterDelete({
   hasTtl,

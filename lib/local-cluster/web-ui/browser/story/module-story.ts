@@ -37,10 +37,9 @@ async function readFailure(text: string): Promise<FailurePage> {
       compressed.stream().pipeThrough(new DecompressionStream('deflate-raw')),
     ).json();
   } catch (cause) {
-    throw new Error(
-      'This link is incomplete. Copy all of it from the output of `ringlet sim`.',
-      { cause },
-    );
+    throw new Error('This link is incomplete. Copy all of it from the output of `ringlet sim`.', {
+      cause,
+    });
   }
 }
 
