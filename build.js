@@ -27,9 +27,7 @@ const options = process.argv.slice(2);
 const isPacked = process.env.npm_package_resolved !== undefined;
 if (options.includes('--if-missing') && (!isPacked || fs.existsSync('dist'))) process.exit();
 
-const { exports: entries, version: packageVersion } = JSON.parse(
-  fs.readFileSync('package.json', 'utf8'),
-);
+const { exports: entries } = JSON.parse(fs.readFileSync('package.json', 'utf8'));
 
 const buildHash = hashSources();
 

@@ -83,7 +83,7 @@ export const areas: Readonly<Record<string, Area>> = {
     paths:
       'lib/sim lib/scenarios/ lib/cli/sim lib/cli/seed-runner/ lib/cli/seed-options.ts test/simulator/ test/sim/ test/helpers/real-host/',
     checks:
-      'unit/sim/ sim/ property/cluster/ cli/sim- simulator/ simulator: bulk-sweep host-sweep:more',
+      'unit/sim/ sim/ property/cluster/ cli/sim cli/suite simulator: bulk-sweep host-sweep:more',
   },
   'REPL and web UI': {
     paths: 'lib/local-cluster/ test/helpers/browser/',

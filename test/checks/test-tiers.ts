@@ -28,7 +28,7 @@ const slowDirectories = words('bench/ cli/ threads/');
 export const featureFiles = words(`
   bench/reports cli/backup cli/backup-follow cli/bench-compare cli/bench-run cli/cli
   cli/export-import cli/import-tables cli/inspect cli/move cli/move-maps cli/paper cli/recover
-  cli/remote-paths cli/serve simulator/sweep/main cli/try threads/disks/running threads/files/damaged-reads
+  cli/remote-paths cli/serve cli/suite cli/try threads/disks/running threads/files/damaged-reads
   threads/files/restore threads/files/store-crash threads/nodes/background-start
   threads/nodes/life threads/nodes/network threads/nodes/own-thread threads/nodes/ring
   threads/nodes/supervision threads/programs/adapters threads/programs/async-context

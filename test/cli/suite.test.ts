@@ -1,11 +1,11 @@
 /** Tests the command of Ringlet's own suite with real threads and a few seeds. */
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { faultKinds } from '../../../lib/sim/plan/plan.ts';
-import { runCommand } from '../../helpers/command/command.ts';
-import { requiredSometimes } from '../swarm/sometimes.ts';
+import { faultKinds } from '../../lib/sim/plan/plan.ts';
+import { runCommand } from '../helpers/command/command.ts';
+import { requiredSometimes } from '../simulator/swarm/sometimes.ts';
 
-const program = fileURLToPath(new URL('./main.ts', import.meta.url));
+const program = fileURLToPath(new URL('../simulator/sweep/main.ts', import.meta.url));
 const runSuite: typeof runCommand = (args, options) => runCommand(args, { ...options, program });
 
 /** Plans that are quick to run, with faults. */
