@@ -1,4 +1,4 @@
-/** Searches `server.ts` for a duplicate invoice number: `npx ringlet sim --workload workload.ts`. */
+/** Searches `server.ts` for a duplicate invoice number: `npx ringlet sim workload.ts`. */
 import { defineWorkload } from '../../lib/benchmarking/define-workload.ts'; // In your application, import from 'ringlet/bench'.
 
 export default defineWorkload({

@@ -1,4 +1,4 @@
-/** Searches `server.ts` for an order that is charged twice: `npx ringlet sim --workload workload.ts`. */
+/** Searches `server.ts` for an order that is charged twice: `npx ringlet sim workload.ts`. */
 import { CreateTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { defineWorkload } from '../../lib/benchmarking/define-workload.ts'; // In your application, import from 'ringlet/bench'.
 

@@ -6,36 +6,16 @@
  * Applications use `lib/simulator.ts` instead.
  */
 
-export { decodeHint } from '../../actors/replica/hint-table.ts';
 export type { ClientWrite, RequestSettings } from '../client/client.ts';
 export type { LoggedEvent, TimedEvent } from '../cluster/events.ts';
 export { describeVersion, type NameOf } from '../cluster/history/request-text.ts';
 export type { InspectedKey } from '../cluster/key-inspection.ts';
 export { vectorOfToken } from '../core/clock/context-token.ts';
-export {
-  decodeVersionSet,
-  replicationFactorOf,
-  siblingCount,
-  vectorOf,
-} from '../core/clock/version-set.ts';
+export { decodeVersionSet, siblingCount, vectorOf } from '../core/clock/version-set.ts';
 export { drawExponential } from '../core/network/latency.ts';
-export type { VerdictEvent } from '../core/network/observers.ts';
 export { resolveCommand } from '../core/network/resolve-command.ts';
-export type { NetworkCommand } from '../core/network/rules.ts';
-export {
-  describe,
-  describeAddress,
-  describeDot,
-  describeKey,
-  describeRecord,
-} from '../core/protocol/describe.ts';
-export { isHeartbeat } from '../core/protocol/heartbeat.ts';
-export {
-  clientGet,
-  kindName,
-  MessageKind,
-  type ProposedChange,
-} from '../core/protocol/messages.ts';
+export { describeAddress, describeKey } from '../core/protocol/describe.ts';
+export { clientGet, MessageKind, type ProposedChange } from '../core/protocol/messages.ts';
 export { PARTITION_COUNT_MAX, placePartitions } from '../core/ring/placement.ts';
 export { PreferenceLists } from '../core/ring/preference-lists.ts';
 export { createMembers, createRing, partitionOf, type Ring } from '../core/ring/ring.ts';
@@ -43,11 +23,8 @@ export { applyChanges, type RingChange } from '../core/ring/ring-change.ts';
 export { countNear } from '../core/ring/spacing.ts';
 export { stewardOf } from '../core/ring/steward.ts';
 export { COORDINATOR_WORK, LoadEstimates, OwnLoad, REPLICA_WORK } from '../core/runtime/load.ts';
-export { CORRUPT, type StoredRecord } from '../core/store/partition-store.ts';
-export type { Write, WriteOutcome } from './checkers/oracle.ts';
 export { ReadChecker } from './checkers/read-checker.ts';
 export { SimulatedDisk } from './disk/disk.ts';
-export type { CommittedPut } from './disk/disk-file.ts';
 export { createInstantBudget } from './instant-budget.ts';
 export {
   isSameProblem,
@@ -64,18 +41,9 @@ export {
   headingOf,
   STORY_LIMITS,
   type Story,
-  type StoryLane,
   type StoryRow,
   sectionOf,
 } from './story.ts';
 export { Fingerprint } from './world/fingerprint.ts';
-export { joinObservers } from './world/observers.ts';
 export { storedKeys } from './world/stored-keys.ts';
-export { createTraceFilter, isQuiet, MessageTrace } from './world/trace.ts';
-export {
-  type NodeEvent,
-  type ObservedEnvelope,
-  World,
-  type WorldObserver,
-  type WorldOptions,
-} from './world/world.ts';
+export { type ObservedEnvelope, World, type WorldOptions } from './world/world.ts';

@@ -1,4 +1,4 @@
-/** Runs one trial in a thread of `ringlet sim --workload`, and decides whether that thread can run another. */
+/** Runs one trial in a thread of `ringlet sim`, and decides whether that thread can run another. */
 import { getHeapStatistics } from 'node:v8';
 import { runTrial, type Trial, type TrialOutcome } from '../../benchmarking/engine/trial/trial.ts';
 import { messageOf } from '../../core/errors.ts';

@@ -1,4 +1,4 @@
-/** Reports the failure that `ringlet sim --workload` has found: its story, its timeline, and the ways to repeat it. */
+/** Reports the failure that `ringlet sim` has found: its story, its timeline, and the ways to repeat it. */
 import type { BenchArguments } from '../../benchmarking/engine/options/arguments.ts';
 import { settingText } from '../../benchmarking/engine/options/compared-settings.ts';
 import { givenZoneFlags, quoteWord } from '../../benchmarking/engine/report/command.ts';

@@ -1,5 +1,5 @@
 /**
- * `ringlet sim --workload`: runs a user's module under random faults, one seed after another on all threads,
+ * `ringlet sim`: runs a user's module under random faults, one seed after another on all threads,
  * and shrinks the first failure.
  *
  * Invariant: the failure that is reported has the lowest seed, whatever the number of threads.

@@ -37,7 +37,7 @@ export interface Limits {
   /** The maximum size in bytes of the `context` that is passed to a bucket write. @default 16384 */
   readonly contextBytesMax: number;
   /**
-   * The maximum number of messages in each of a node's queues of incoming messages. The queue for
+   * For internal use. The maximum number of messages in each of a node's queues of incoming messages. The queue for
    * internal control messages is exempt. Keep it well above the replication factor, or requests
    * that need a response from every replica can never succeed.
    *
@@ -45,28 +45,28 @@ export interface Limits {
    */
   readonly mailboxCountMax: number;
   /**
-   * The maximum total size in bytes of the values and records in each of a node's mailbox queues,
+   * For internal use. The maximum total size in bytes of the values and records in each of a node's mailbox queues,
    * except the control queue.
    *
    * @default 33554432 (32 MiB), or less with a smaller memory budget
    */
   readonly mailboxBytesMax: number;
   /**
-   * The maximum number of control messages, such as health probes and gossip, that can be queued at
+   * For internal use. The maximum number of control messages, such as health probes and gossip, that can be queued at
    * a node. Each member adds room for four more, because all of them reply to a restarting node.
    *
    * @default 1000
    */
   readonly controlCountMax: number;
   /**
-   * The maximum number of messages that the nodes of one thread process in one batch (a turn),
+   * For internal use. The maximum number of messages that the nodes of one thread process in one batch (a turn),
    * although each node may always process 32. A higher value increases both throughput and latency.
    *
    * @default 512
    */
   readonly turnCountMax: number;
   /**
-   * The maximum number of requests that one node coordinates concurrently. The node rejects further
+   * For internal use. The maximum number of requests that one node coordinates concurrently. The node rejects further
    * requests as overloaded.
    *
    * @default 10000
@@ -110,28 +110,28 @@ export interface Limits {
    */
   readonly clientHeldBytesMax: number;
   /**
-   * The flow control window between threads: the number of bytes that one thread can send to
+   * For internal use. The flow control window between threads: the number of bytes that one thread can send to
    * another before it must wait for an acknowledgment.
    *
    * @default 8388608 (8 MiB), or less with a smaller memory budget
    */
   readonly linkCreditBytes: number;
   /**
-   * The maximum number of bytes that a thread queues while flow control stops it from sending to
+   * For internal use. The maximum number of bytes that a thread queues while flow control stops it from sending to
    * another thread. Further messages are rejected.
    *
    * @default 33554432 (32 MiB), or less with a smaller memory budget
    */
   readonly linkBacklogBytes: number;
   /**
-   * The maximum number of messages per thread that injected network faults can hold or delay.
+   * For internal use. The maximum number of messages per thread that injected network faults can hold or delay.
    * Beyond this limit, the newest messages are dropped.
    *
    * @default 100000
    */
   readonly networkHeldCountMax: number;
   /**
-   * The maximum number of records in a node's in-memory write buffer, which is flushed to disk in
+   * For internal use. The maximum number of records in a node's in-memory write buffer, which is flushed to disk in
    * key order. A larger buffer makes writes cheaper.
    *
    * @default 262144, or more with a larger memory budget
@@ -154,48 +154,48 @@ export interface Limits {
    */
   readonly threadHeapBytesMax: number;
   /**
-   * The number of records in one step of an idle node's background writes. The scrub reads four times
+   * For internal use. The number of records in one step of an idle node's background writes. The scrub reads four times
    * as many. While requests arrive, the steps are sized by time instead.
    *
    * @default 64
    */
   readonly maintainCountMax: number;
   /**
-   * The maximum number of hints (writes kept for an unreachable node) that one node stores. A node
+   * For internal use. The maximum number of hints (writes kept for an unreachable node) that one node stores. A node
    * at this limit does not act as a fallback for additional keys.
    *
    * @default 1000000
    */
   readonly hintCountMax: number;
   /**
-   * The maximum total size in bytes of the hints that a node stores for each partition.
+   * For internal use. The maximum total size in bytes of the hints that a node stores for each partition.
    *
    * @default 67108864 (64 MiB)
    */
   readonly hintBytesMax: number;
   /**
-   * The maximum number of writes that a node has in flight while it forwards them to nodes that
+   * For internal use. The maximum number of writes that a node has in flight while it forwards them to nodes that
    * missed them (hinted handoff).
    *
    * @default 64
    */
   readonly handoffCountMax: number;
   /**
-   * The maximum number of keys in one message when two replicas compare their data in the
+   * For internal use. The maximum number of keys in one message when two replicas compare their data in the
    * background (anti-entropy).
    *
    * @default 256
    */
   readonly syncCountMax: number;
   /**
-   * The maximum number of deleted keys that a node removes permanently in one round of tombstone
+   * For internal use. The maximum number of deleted keys that a node removes permanently in one round of tombstone
    * garbage collection.
    *
    * @default 256
    */
   readonly collectCountMax: number;
   /**
-   * The number of obsolete entries that a record's version vector (the metadata that tracks which
+   * For internal use. The number of obsolete entries that a record's version vector (the metadata that tracks which
    * writes it has seen) can accumulate before they are removed. Each entry adds up to 16 bytes to
    * the record and to its contexts.
    *

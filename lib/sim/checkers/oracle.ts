@@ -82,8 +82,6 @@ interface OracleOptions {
    * Called synchronously for each violation. The oracle continues afterward and may report more.
    */
   readonly report: (violation: OracleViolation) => void;
-  /** Called when a write begins. */
-  readonly onWrite?: (write: Write) => void;
 }
 
 /**
@@ -142,7 +140,6 @@ export class Oracle {
     for (const write of seen) assert(write.history === history, 'a context of another key');
     const write = new Write(this.eventCount++, history, value, seen, session, timeMs);
     this.timeline.record(write);
-    this.options.onWrite?.(write);
     return write;
   }
 

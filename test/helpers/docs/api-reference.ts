@@ -34,6 +34,9 @@ const operationalCounters = [
   'timeoutCount',
 ];
 
+/** A method with more overloads than this is described by its last one, because the others only narrow its types. */
+const OVERLOAD_COUNT_MAX = 8;
+
 /** A page lists its re-exported types by name only if there are at most this many. */
 const REEXPORT_COUNT_MAX = 10;
 
@@ -154,7 +157,7 @@ class Reference {
         (node) => symbol.name !== 'NodeCounters' || operationalCounters.includes(nameOf(node)),
       );
     const groups = Map.groupBy(listed, (one) => this.owners.get(one)!);
-    const own = (groups.get(symbol) ?? []).map((node) => {
+    const own = withoutNarrowingOverloads(groups.get(symbol) ?? []).map((node) => {
       const isCommon = symbol.name === 'Limits' && commonLimits.includes(nameOf(node));
       const text = isCommon ? 'See [Limits](configuration.md#limits).' : commentOf(node);
       return `- ${this.code(node)}  \n  ${text}`.trimEnd();
@@ -177,6 +180,14 @@ class Reference {
     if (text === '') return '';
     return text.includes('`') ? `\`\` ${text} \`\`` : `\`${text}\``;
   }
+}
+
+function withoutNarrowingOverloads(members: readonly ts.Declaration[]): ts.Declaration[] {
+  const byName = Map.groupBy(members, nameOf);
+  return members.filter((node) => {
+    const overloads = byName.get(nameOf(node))!;
+    return overloads.length <= OVERLOAD_COUNT_MAX || node === overloads.at(-1);
+  });
 }
 
 function describeTopics({ topics }: Module): string {

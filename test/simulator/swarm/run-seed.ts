@@ -35,7 +35,7 @@ import { messageOf } from '../../../lib/core/errors.ts';
 import { describeAddress, describeKey } from '../../../lib/core/protocol/describe.ts';
 import { partitionOfHash } from '../../../lib/core/ring/ring.ts';
 import { DotBinder } from '../../../lib/sim/checkers/dot-binder.ts';
-import { Oracle, type Write } from '../../../lib/sim/checkers/oracle.ts';
+import { Oracle } from '../../../lib/sim/checkers/oracle.ts';
 import { FaultModel, type PartitionReplicas } from '../../../lib/sim/faults/fault-model.ts';
 import { linkSettingsOf } from '../../../lib/sim/faults/link-faults.ts';
 import { Nemesis } from '../../../lib/sim/faults/nemesis.ts';
@@ -152,17 +152,6 @@ export interface RunHooks {
   readonly trace?: (line: string) => void;
 }
 
-/** Additional hooks for the web UI page that shows the timeline of a run. */
-export interface StoryHooks extends RunHooks {
-  /**
-   * Called between steps, at each point where {@link breakAtStep} could stop the run. It may
-   * inspect the world.
-   */
-  readonly onPause: () => void;
-  /** Called when a session starts a write. The write's dot and outcome are filled in later. */
-  readonly onWrite: (write: Write) => void;
-}
-
 /**
  * Runs Ringlet's built-in workload with the faults of a plan, and checks Ringlet's guarantees. A
  * violation is returned in the report, not thrown.
@@ -170,11 +159,6 @@ export interface StoryHooks extends RunHooks {
  * @example const { violation, fingerprint } = runSeed(drawPlan(7));
  */
 export function runSeed(plan: Plan, hooks: RunHooks = {}): SeedReport {
-  return new Run(plan, hooks).execute();
-}
-
-/** Works like {@link runSeed}, but also calls the hooks for the timeline page. */
-export function watchSeed(plan: Plan, hooks: StoryHooks): SeedReport {
   return new Run(plan, hooks).execute();
 }
 
@@ -188,7 +172,7 @@ const CHECK_EVERY_MS = 50;
 
 class Run {
   private readonly plan: Plan;
-  private readonly hooks: RunHooks & Partial<StoryHooks>;
+  private readonly hooks: RunHooks;
   private readonly keys: readonly PlannedKey[];
   private readonly lastWriterKeys: ReadonlySet<string>;
   private readonly probe: SwarmProbe;
@@ -202,7 +186,7 @@ class Run {
   private violation: Violation | null = null;
   private readonly recentFaults: string[] = [];
 
-  constructor(plan: Plan, hooks: RunHooks & Partial<StoryHooks>) {
+  constructor(plan: Plan, hooks: RunHooks) {
     this.plan = plan;
     this.hooks = hooks;
     this.keys = planKeys(plan);
@@ -213,7 +197,6 @@ class Run {
       lastWriterWins: (key) => this.lastWriterKeys.has(key),
       report: ({ checker, key, message, story }) =>
         this.report(checker, `${describeKey(key as LocatedKey['key'])}: ${message}`, story),
-      ...(hooks.onWrite !== undefined && { onWrite: hooks.onWrite }),
     });
     this.dots = new DotBinder(this.oracle);
   }
@@ -358,8 +341,7 @@ class Run {
       this.report('assertion', message, stackOf(error));
       return true;
     }
-    const { breakAtStep, onPause } = this.hooks;
-    onPause?.();
+    const { breakAtStep } = this.hooks;
     return breakAtStep !== undefined && world.stepCount + 1 >= breakAtStep;
   }
 

@@ -4,15 +4,10 @@
  */
 
 import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
-import {
-  CORRUPT,
-  describeAddress,
-  describeKey,
-  describeRecord,
-  type ObservedEnvelope,
-  type StoredRecord,
-  type WorldObserver,
-} from '../../../lib/sim/internal.ts';
+import { describeRecord } from '../../../lib/core/protocol/describe.ts';
+import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
+import { describeAddress, describeKey, type ObservedEnvelope } from '../../../lib/sim/internal.ts';
+import type { WorldObserver } from '../../../lib/sim/world/world.ts';
 import type { World } from '../../../lib/simulator.ts';
 import { formatTable } from '../../../lib/terminal/output.ts';
 

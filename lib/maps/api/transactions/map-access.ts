@@ -182,7 +182,7 @@ export abstract class MapAccess {
   ): ClusterMap<T, K & MapKey>;
   /**
    * Opens a map, a collection of items with atomic, linearizable reads and writes. A map does not
-   * need to be created first.
+   * need to be created first. A `keyType` in the options also narrows the TypeScript type of its keys.
    *
    * @param name A string of 1 to 64 bytes. Maps and buckets have separate namespaces.
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_N
