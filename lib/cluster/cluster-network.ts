@@ -7,9 +7,9 @@ import { checkFunction, invalidOption, readOptions, show } from '../core/base/ch
 import { inspect } from '../core/base/console.ts';
 import { rejectIfIgnored } from '../core/base/ignored-arguments.ts';
 import { guardListener, type OnListenerError } from '../core/base/listener-guard.ts';
+import { definePublicCalls, eachOf } from '../core/base/public-calls.ts';
 import { suggestion } from '../core/base/suggestion.ts';
 import type { Clock } from '../core/base/yielding-calls.ts';
-import { yieldBetweenCalls } from '../core/base/yielding-calls.ts';
 import { RingletError } from '../core/errors.ts';
 import type { LinkCounters } from '../core/network/link.ts';
 import type { Verdict } from '../core/network/observers.ts';
@@ -127,10 +127,10 @@ export class ClusterNetwork {
 
   static {
     const changes = ['partition', 'block', 'unblock', 'setDefault', 'rule', 'heal'] as const;
-    yieldBetweenCalls(
+    definePublicCalls(
       ClusterNetwork.prototype,
-      [...changes, 'observe', 'counters', 'faults'],
-      (network) => network.time,
+      { clockOf: (network) => network.time },
+      eachOf([...changes, 'observe', 'counters', 'faults']),
     );
   }
 

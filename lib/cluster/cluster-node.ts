@@ -4,8 +4,8 @@ import type { ActorAddress } from '../core/base/address.ts';
 import { invalidOption } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';
 import { rejectIfIgnored, rejectRestriction } from '../core/base/ignored-arguments.ts';
+import { definePublicCalls, eachOf } from '../core/base/public-calls.ts';
 import type { Clock } from '../core/base/yielding-calls.ts';
-import { yieldBetweenCalls } from '../core/base/yielding-calls.ts';
 import { checkDiskDelay } from '../core/config/disk-delay.ts';
 import type { Durability } from '../core/config/durability.ts';
 import type { ClusterHost } from '../core/runtime/host.ts';
@@ -33,7 +33,11 @@ export class ClusterNode<NodeStats> {
   static {
     const faults = ['kill', 'wipe', 'corrupt', 'pause', 'skewClock', 'slowDisk'] as const;
     const others = ['restart', 'resume', 'diskDelayMs', 'stats'] as const;
-    yieldBetweenCalls(ClusterNode.prototype, [...faults, ...others], (node) => node.time);
+    definePublicCalls(
+      ClusterNode.prototype,
+      { clockOf: (node) => node.time },
+      eachOf([...faults, ...others]),
+    );
   }
 
   /** For internal use. Get an instance from `cluster.node(id)`. */

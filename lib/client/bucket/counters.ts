@@ -14,19 +14,19 @@
  * 4. After an indefinite error, the writer continues under a new name. The in-doubt total then
  *    counts if and only if it was stored, regardless of later increments.
  */
-import { type CallBudget, limitCalls } from '../../core/base/call-budget.ts';
-import { COUNTER_CALL_SIZES } from '../../core/base/call-sizes.ts';
+
+import type { CallBudget } from '../../core/base/call-budget.ts';
 import { checkInteger, readOptions } from '../../core/base/check.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import { inspect } from '../../core/base/console.ts';
 import { json } from '../../core/base/json.ts';
-import { yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
+import { definePublicCalls } from '../../core/base/public-calls.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { isRingletError, RingletError, typeName } from '../../core/errors.ts';
 import { type Bucket, clockOfBucket, takeBudgetOf } from './bucket.ts';
-import { guardWrites } from './nested-writes.ts';
+import { nestedWriteCheck } from './nested-writes.ts';
 import type { BucketOptions } from './options.ts';
 
 /** The sums of one writer's increments and decrements. */
@@ -126,9 +126,15 @@ export class Counters {
   private readonly writers = new Map<string, CounterWriter>();
 
   static {
-    yieldBetweenCalls(Counters.prototype, ['get', 'add'], ({ bucket }) => clockOfBucket(bucket));
-    guardWrites(Counters.prototype, 'counters', ['add']);
-    limitCalls(Counters.prototype, COUNTER_CALL_SIZES, (counters) => counters.budget);
+    definePublicCalls(
+      Counters.prototype,
+      {
+        clockOf: ({ bucket }) => clockOfBucket(bucket),
+        budgetOf: (counters) => counters.budget,
+        refuseWrite: nestedWriteCheck('counters'),
+      },
+      { get: { bytes: 3400 }, add: { bytes: 8400, isWrite: true } },
+    );
   }
 
   /**

@@ -10,8 +10,8 @@ import type { Client } from '../../client/client.ts';
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import { inspect } from '../../core/base/console.ts';
 import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
+import { definePublicCalls, eachOf } from '../../core/base/public-calls.ts';
 import type { StepTiming } from '../../core/base/time.ts';
-import { yieldBetweenCalls } from '../../core/base/yielding-calls.ts';
 import { isRingletError, problemOf, RingletError } from '../../core/errors.ts';
 import type { ProposedChange } from '../../core/protocol/messages.ts';
 import type { MembershipState } from '../../core/ring/membership.ts';
@@ -59,10 +59,10 @@ const OBSTACLE_POLL_MS = 500;
  */
 export class RingTransition {
   static {
-    yieldBetweenCalls(
+    definePublicCalls(
       RingTransition.prototype,
-      ['progress', 'transfers'],
-      ({ scope }) => scope.time,
+      { clockOf: ({ scope }) => scope.time },
+      eachOf(['progress', 'transfers']),
     );
   }
 

@@ -1,5 +1,5 @@
 /**
- * Bounds the memory of one client's unfinished calls, wherever they wait. The check wraps the public methods, because a
+ * Bounds the memory of one client's unfinished calls, wherever they wait. The check is at the entrance of the public methods (`public-calls.ts`), because a
  * call that is rejected after it has been prepared would stay in memory until the application's burst has ended.
  *
  * Each method declares the heap that a queued call keeps alive (`test/threads/programs/call-memory.test.ts` measures it), and its
@@ -17,8 +17,6 @@ export interface CallSize {
   /** The size for each key, and the number of keys that take more than {@link KEY_BYTES}. */
   readonly keyBytes?: number;
   readonly keyCountMax?: number;
-  /** True if the method returns an async generator. Only its first step waits in a queue. */
-  readonly isListing?: boolean;
   /** True if the call waits for the application's other calls, as that of a job's result does. */
   readonly awaitsOthers?: boolean;
 }
@@ -29,8 +27,6 @@ interface CallBudgetOptions {
   readonly errorOf: (caller: string) => RingletError;
   readonly onRejected: () => void;
 }
-
-type Method<Target> = (this: Target, ...args: unknown[]) => unknown;
 
 /** The objects of a value take about this many times as much heap as their JSON. */
 export const OBJECT_FACTOR = 4;
@@ -56,18 +52,18 @@ const AWAITING_FRACTION_MAX = 7 / 8;
 export const REJECTIONS_PER_YIELD = 64;
 
 /** The totals of this thread. Their growth while a method runs is the part of its call. */
-const totals = { keyCount: 0, bytes: 0 };
+export const callTotals = { keyCount: 0, valueBytes: 0 };
 let callbackBytes = 0;
 
 /** Adds a key to the size of the call that is starting. The call keeps it in two encodings. */
 export function countKey(length: number): void {
-  totals.keyCount++;
-  totals.bytes += 2 * length;
+  callTotals.keyCount++;
+  callTotals.valueBytes += 2 * length;
 }
 
 /** Adds a value to the size of the call that is starting. */
 export function countValue(bytes: number): void {
-  totals.bytes += bytes;
+  callTotals.valueBytes += bytes;
 }
 
 /** Starts a call whose callback keeps values of this size alive, and adds them to the size of that call. */
@@ -78,16 +74,6 @@ export function withCallbackValues<Result>(bytes: number, start: () => Result): 
   } finally {
     callbackBytes = 0;
   }
-}
-
-const handledRejections = new WeakSet<Promise<unknown>>();
-
-/** Returns a rejection that the caller may ignore. The budget passes it on as it is, because a derived promise would be unhandled. */
-export function handledRejection(error: unknown): Promise<never> {
-  const rejected = Promise.reject(error);
-  rejected.catch(() => {});
-  handledRejections.add(rejected);
-  return rejected;
 }
 
 export class CallBudget {
@@ -113,7 +99,7 @@ export class CallBudget {
     this.callCount = (this.callCount + 1) % (SAMPLES_PER_SHIFT * SAMPLE_INTERVAL + 1);
     const isSample = this.callCount > 0 && this.callCount % SAMPLE_INTERVAL === 0;
     const isCounted = isSample || bytes >= LARGE_BYTES || this.sampleCount >= BACKLOG_SAMPLE_COUNT;
-    return isCounted && !handledRejections.has(call) ? this.count(call, bytes, isSample) : call;
+    return isCounted ? this.count(call, bytes, isSample) : call;
   }
 
   private count(call: Promise<unknown>, size: number, isSample: boolean): Promise<unknown> {
@@ -151,67 +137,37 @@ export class CallBudget {
       ? withYield(time, rejection)
       : rejection;
   }
-}
 
-function bytesOf({ bytes, keyBytes = KEY_BYTES, keyCountMax }: CallSize, keyCount: number): number {
-  const largeCount = Math.min(keyCount, keyCountMax ?? keyCount);
-  return bytes + keyBytes * largeCount + KEY_BYTES * (keyCount - largeCount);
-}
-
-async function* rejectedListing(
-  budget: CallBudget,
-  caller: string,
-): AsyncGenerator<never, void, void> {
-  yield await budget.reject(caller);
-}
-
-/** Makes the first step of a listing count as a call. */
-function limitListing(
-  listing: AsyncIterator<unknown>,
-  budget: CallBudget,
-  caller: string,
-  size: CallSize,
-): AsyncIterator<unknown> {
-  const { next } = listing;
-  listing.next = () => {
-    listing.next = next;
-    const step = budget.isFullFor(size)
-      ? budget.reject(caller)
-      : budget.add(listing.next(), size.bytes);
-    return step as ReturnType<typeof next>;
-  };
-  return listing;
-}
-
-/**
- * Wraps the methods of a class. Call it after their other wrappers, so that a rejected call runs none of those.
- *
- * @param budgetOf Returns `undefined` for a call that is part of another one, which has already been counted.
- */
-export function limitCalls<Target>(
-  prototype: Target,
-  sizes: Readonly<Partial<Record<keyof Target & string, CallSize>>>,
-  budgetOf: (target: Target, args: readonly unknown[]) => CallBudget | undefined,
-): void {
-  for (const [name, size] of Object.entries(sizes) as [keyof Target & string, CallSize][]) {
-    const method = prototype[name] as Method<Target>;
-    const limited: Method<Target> = function (...args) {
-      const budget = budgetOf(this, args);
-      if (budget === undefined) return method.apply(this, args);
-      const isListing = size.isListing === true;
-      if (budget.isFullFor(size))
-        return isListing ? rejectedListing(budget, name) : budget.reject(name);
-      const { keyCount, bytes } = totals;
-      // The method is called here, because each further frame could push the application's out of a stack trace.
-      const call = method.apply(this, args);
-      if (isListing) return limitListing(call as AsyncIterator<unknown>, budget, name, size);
-      const addedBytes = totals.bytes - bytes + callbackBytes;
-      return budget.add(
-        call as Promise<unknown>,
-        bytesOf(size, totals.keyCount - keyCount) + addedBytes,
-      );
-    };
-    Object.defineProperties(limited, { name: { value: name }, length: { value: method.length } });
-    Object.defineProperty(prototype, name, { value: limited, writable: true, configurable: true });
+  async *rejectListing(caller: string): AsyncGenerator<never, void, void> {
+    yield await this.reject(caller);
   }
+
+  /** Makes the first step of a listing count as a call. */
+  addListing(
+    listing: AsyncIterator<unknown>,
+    caller: string,
+    size: CallSize,
+  ): AsyncIterator<unknown> {
+    const { next } = listing;
+    listing.next = () => {
+      listing.next = next;
+      const step = this.isFullFor(size)
+        ? this.reject(caller)
+        : this.add(listing.next(), size.bytes);
+      return step as ReturnType<typeof next>;
+    };
+    return listing;
+  }
+}
+
+/** Returns the size of the call that has just started, given the {@link callTotals} before it. */
+export function sizeOfCall(
+  { bytes, keyBytes = KEY_BYTES, keyCountMax }: CallSize,
+  earlierKeyCount: number,
+  earlierBytes: number,
+): number {
+  const keyCount = callTotals.keyCount - earlierKeyCount;
+  const largeCount = Math.min(keyCount, keyCountMax ?? keyCount);
+  const addedBytes = callTotals.valueBytes - earlierBytes + callbackBytes;
+  return bytes + keyBytes * largeCount + KEY_BYTES * (keyCount - largeCount) + addedBytes;
 }

@@ -129,7 +129,7 @@ export const callMutants: readonly Mutant[] = [
     'budget-ignores-values',
     'the values of queued calls do not count toward the budget',
     'large values',
-    [budget, 'totals.bytes - bytes', '0'],
+    [budget, 'callTotals.valueBytes - earlierBytes', '0'],
   ),
   inBudget(
     'oversized-call-fills-the-budget',

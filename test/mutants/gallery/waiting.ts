@@ -202,8 +202,8 @@ export const waitingMutants: readonly Mutant[] = [
     'return false;',
   ]),
   ownItems('waiting-ignores-memory', 'queued calls exceed the memory budget', 'memory budget', [
-    'lib/core/base/call-budget.ts',
-    'if (budget.isFullFor(size))',
+    'lib/core/base/public-calls.ts',
+    'if (budget?.isFullFor(size!))',
     'if (false)',
   ]),
   overload(

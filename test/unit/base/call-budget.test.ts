@@ -1,7 +1,8 @@
 /** Tests how a client's unfinished calls share their memory. `threads/programs/call-memory.test.ts` measures real calls. */
 import test from 'ava';
 import { budgetError } from '../../../lib/client/request-errors.ts';
-import { CallBudget, countValue, limitCalls } from '../../../lib/core/base/call-budget.ts';
+import { CallBudget, countValue } from '../../../lib/core/base/call-budget.ts';
+import { definePublicCalls } from '../../../lib/core/base/public-calls.ts';
 
 const BYTES_MAX = 10_000_000;
 
@@ -18,7 +19,7 @@ class Store {
       wait: { bytes: 1000, awaitsOthers: true },
       list: { bytes: 1000, isListing: true },
     };
-    limitCalls(Store.prototype, sizes, (store) => store.budget);
+    definePublicCalls(Store.prototype, { budgetOf: (store) => store.budget }, sizes);
   }
 
   write(valueBytes = 0): Promise<void> {

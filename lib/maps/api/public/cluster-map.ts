@@ -8,18 +8,14 @@
  * a majority of its replica nodes is up, whereas a bucket stays writable with fewer.
  */
 
-import { guardWrites } from '../../../client/bucket/nested-writes.ts';
+import { nestedWriteCheck } from '../../../client/bucket/nested-writes.ts';
 import type { Page, PageOptions } from '../../../client/bucket/page.ts';
-import { limitCalls } from '../../../core/base/call-budget.ts';
-import { MAP_CALL_SIZES } from '../../../core/base/call-sizes.ts';
 import { checkBoolean, noOptions, readOptions } from '../../../core/base/check.ts';
 import { inspect } from '../../../core/base/console.ts';
 import type { ItemKey, MapKey } from '../../../core/base/key.ts';
 import { checkEach } from '../../../core/base/lists.ts';
-import type { HostTime } from '../../../core/base/time.ts';
-import { trackCalls } from '../../../core/base/tracked-calls.ts';
+import { definePublicCalls, eachOf } from '../../../core/base/public-calls.ts';
 import { countCall, runUncounted } from '../../../core/base/work-counts.ts';
-import { yieldBetweenCalls } from '../../../core/base/yielding-calls.ts';
 import { renameCall, type UpdateProgress } from '../../../core/errors.ts';
 import type { IndexOptions } from '../../contract/format/index-options.ts';
 import type { MapServices, StoreEnvironment } from '../../contract/store/map-environment.ts';
@@ -116,45 +112,31 @@ export class ClusterMap<
   private readonly parts: MapParts<T>;
 
   static {
-    const writes = [
-      'set',
-      'setMany',
-      'add',
-      'update',
-      'updateMany',
-      'delete',
-      'clear',
-      'drop',
-      'removeIndex',
-    ] as const;
-    const reads = [
-      'get',
-      'getMany',
-      'has',
-      'entry',
-      'first',
-      'page',
-      'count',
-      'indexNames',
-    ] as const;
-    const iterators = ['entries', 'items', 'keys', 'values'] as const;
-    const timeOf = (map: ClusterMap<unknown>): HostTime => map.parts.environment.time;
     // Admission control sees the other calls from their start to their end.
-    const long = [
-      'setMany',
-      'updateMany',
-      'clear',
-      'drop',
-      'removeIndex',
-      'first',
-      'page',
-      'count',
-      'indexNames',
-    ] as const;
-    trackCalls(ClusterMap.prototype, long, (map) => map.parts.environment.items.admission?.tracked);
-    yieldBetweenCalls(ClusterMap.prototype, [...reads, ...iterators, ...writes], timeOf);
-    guardWrites(ClusterMap.prototype, 'map', writes);
-    limitCalls(ClusterMap.prototype, MAP_CALL_SIZES, ({ parts }) => parts.budget);
+    const long = { isTracked: true };
+    const longWrite = { ...long, isWrite: true };
+    definePublicCalls(
+      ClusterMap.prototype,
+      {
+        clockOf: ({ parts }) => parts.environment.time,
+        budgetOf: ({ parts }) => parts.budget,
+        trackerOf: ({ parts }) => parts.environment.items.admission?.tracked,
+        refuseWrite: nestedWriteCheck('map'),
+      },
+      {
+        ...eachOf(['get', 'has', 'entry'], { bytes: 4000 }),
+        getMany: { bytes: 4200 },
+        page: { bytes: 10_000, ...long },
+        ...eachOf(['first', 'count'], { bytes: 8600, ...long }),
+        ...eachOf(['entries', 'items', 'keys', 'values'], { bytes: 7000, isListing: true }),
+        indexNames: { bytes: 5200, ...long },
+        set: { bytes: 3400, isWrite: true },
+        ...eachOf(['add', 'update', 'delete'], { bytes: 4200, isWrite: true }),
+        setMany: { bytes: 9400, keyBytes: 600, keyCountMax: 16_384, ...longWrite },
+        updateMany: { bytes: 8600, ...longWrite },
+        ...eachOf(['clear', 'drop', 'removeIndex'], { bytes: 5200, ...longWrite }),
+      },
+    );
     partsOf = (map) => map.parts;
   }
 

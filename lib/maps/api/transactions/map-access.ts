@@ -3,11 +3,9 @@
  * have in common.
  */
 
-import { startWrite } from '../../../client/bucket/nested-writes.ts';
-import { limitCalls } from '../../../core/base/call-budget.ts';
-import { STORE_CALL_SIZES } from '../../../core/base/call-sizes.ts';
+import { nestedWriteCheck } from '../../../client/bucket/nested-writes.ts';
 import type { ItemKey, MapKey, TupleKey } from '../../../core/base/key.ts';
-import { withYield } from '../../../core/base/yielding-calls.ts';
+import { definePublicCalls } from '../../../core/base/public-calls.ts';
 import type { KeyPartType } from '../../contract/format/key-type.ts';
 import type { StoreEnvironment } from '../../contract/store/map-environment.ts';
 import type {
@@ -51,10 +49,25 @@ export abstract class MapAccess {
   protected onMapOpened?(name: string): void;
 
   static {
-    limitCalls(MapAccess.prototype, STORE_CALL_SIZES, ({ mapEnvironment }, [items]) =>
-      Array.isArray(items) && items.every(isItemOfQueue)
-        ? undefined
-        : mapEnvironment.items.admission?.budget,
+    definePublicCalls(
+      MapAccess.prototype,
+      {
+        clockOf: ({ mapEnvironment }) => mapEnvironment.time,
+        budgetOf: ({ mapEnvironment }, [items]) =>
+          Array.isArray(items) && items.every(isItemOfQueue)
+            ? undefined
+            : mapEnvironment.items.admission?.budget,
+        refuseWrite: nestedWriteCheck(),
+      },
+      {
+        snapshot: { bytes: 4300 },
+        // A transaction with only a callback rejects its nesting itself.
+        transaction: {
+          bytes: 4400,
+          keyBytes: 520,
+          isWrite: ([items, change]) => typeof items !== 'function' && change !== undefined,
+        },
+      },
     );
   }
 
@@ -226,7 +239,7 @@ export abstract class MapAccess {
     callback: (view: Snapshot) => Result | Promise<Result>,
     options?: SnapshotOptions,
   ): Promise<Result> {
-    return withYield(this.mapEnvironment.time, runSnapshot(this.mapEnvironment, callback, options));
+    return runSnapshot(this.mapEnvironment, callback, options);
   }
 
   // Items of type `any` must select this overload instead of the next one.
@@ -322,20 +335,11 @@ export abstract class MapAccess {
     options?: TransactionOptions | EntryTransactionOptions,
   ): Promise<unknown> {
     const { mapEnvironment } = this;
-    const { items: access, time } = mapEnvironment;
     if (typeof items === 'function')
-      return withYield(
-        time,
-        runTransaction(mapEnvironment, items, second as InteractiveTransactionOptions),
-      );
+      return runTransaction(mapEnvironment, items, second as InteractiveTransactionOptions);
     const change = second as ChangeEntries<Items> | undefined;
-    const start = () =>
-      withYield(
-        time,
-        (options === undefined && shedTransaction(access, items)) ||
-          transact(access, items, change, options),
-      );
-    return change === undefined ? start() : startWrite('transaction()', start);
+    const shed = options === undefined && shedTransaction(mapEnvironment.items, items);
+    return shed || transact(mapEnvironment.items, items, change, options);
   }
 }
 
