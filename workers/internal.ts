@@ -57,7 +57,6 @@ export { directoryOfNode, locateNode } from './directory/node-location.ts';
 export {
   isOfEarlierRelease,
   isUnmigrated,
-  lacksMigrationSpace,
 } from './directory/pending-migrations.ts';
 export { RESTORE_MARKER } from './directory/restore-marker.ts';
 export { isServed } from './directory/socket-path.ts';

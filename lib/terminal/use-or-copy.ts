@@ -9,7 +9,6 @@ import {
   isFollowerCopy,
   isOfEarlierRelease,
   isWritable,
-  lacksMigrationSpace,
 } from '../../workers/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import { showCopyProgress } from './progress.ts';
@@ -77,6 +76,5 @@ function findReasonToCopy(directory: string): string | null {
   // Opening a backup would end its continuous updates, or exempt it from retention.
   if (isFollowerCopy(directory) || isExpiringBackup(directory)) return 'is a backup';
   // Opening the data of an earlier release would migrate it, after which that release rejects it.
-  if (isOfEarlierRelease(directory)) return 'was written by an earlier release';
-  return lacksMigrationSpace(directory) ? 'has no space for its migration' : null;
+  return isOfEarlierRelease(directory) ? 'was written by an earlier release' : null;
 }

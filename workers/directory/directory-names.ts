@@ -11,7 +11,7 @@ import { codeOf } from '../../lib/core/errors.ts';
 import { findRemoteProblem } from '../system/remote-path.ts';
 import { createPrivateDirectory, syncDirectory } from '../system/sync-files.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
-import { companionSuffixes, migrationSuffixes, pinnedWalSuffix } from '../wal/file-names.ts';
+import { companionSuffixes, pinnedWalSuffix, temporarySuffixes } from '../wal/file-names.ts';
 import { attempt, directoryError } from './directory-error.ts';
 
 export const CLUSTER_FILE = 'cluster.json';
@@ -184,7 +184,7 @@ function isPinnedWal(file: string, { nlink, ino, ctimeMs }: fs.Stats): boolean {
 
 /** Returns the names of all files that a node may have, relative to its directory. */
 export function storeFiles(nodeId: string): string[] {
-  const ends = ['', ...companionSuffixes, ...migrationSuffixes];
+  const ends = ['', ...companionSuffixes, ...temporarySuffixes];
   return [...ends.map((end) => `${nodeId}.db${end}`), markFile(nodeId)];
 }
 

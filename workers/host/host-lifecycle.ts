@@ -37,7 +37,6 @@ export class HostLifecycle {
     const { config, directory, phase, nodes, threads, supervisor, ring, disks, notices } =
       this.components;
     for (let index = 0; index < threadCountOf(config); index++) threads.start(index);
-    await supervisor.migrateStores();
     const { addresses } = nodes;
     const started = await startNodes({
       addresses,

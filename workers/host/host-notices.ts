@@ -65,8 +65,8 @@ export class HostNotices {
       network.onVerdicts(notice);
     } else if (notice.type === 'low-factor') {
       this.options.clients.onLowFactor(notice.found);
-    } else if (notice.type === 'salvage') {
-      migrations.reportSalvage(notice.node, notice.progress);
+    } else if (notice.type === 'rebuild') {
+      migrations.report(notice.node, notice.progress);
     } else if (notice.type === 'closing') {
       this.closeReporter?.update(notice.threadIndex, notice.progress);
     } else if (notice.type === 'ring') {

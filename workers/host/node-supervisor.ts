@@ -27,6 +27,7 @@ import {
 import type { LostStore } from '../../lib/core/runtime/host.ts';
 import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import type { LowFactor } from '../../lib/core/runtime/low-factors.ts';
+import { hasOlderFormat } from '../store/store-file.ts';
 import { setTimeout } from '../system/host-time.ts';
 import { ioThreadLimitOf, ioThreads } from '../system/io-threads.ts';
 import { virtualHost } from '../system/virtual-host.ts';
@@ -111,20 +112,6 @@ export class NodeSupervisor {
 
   // ------------------------------------------------------------------- Starting and stopping nodes
 
-  /** Migrates the stores of an earlier release. Call this before the first node starts. */
-  async migrateStores(): Promise<void> {
-    const { config, directory, nodes, migrations } = this.options;
-    if (config.durability === 'memory' || directory.isNew) return;
-    const peers: Peers = nodes.count > 1 ? 'unsure' : 'none';
-    const stores = nodes.entries
-      .filter(([, node]) => this.mayStart(node))
-      .map(([address, node]) => ({
-        thread: this.threadOf(address),
-        start: { node: this.taskOf(address, node), isSuspect: node.isSuspect, peers },
-      }));
-    await migrations.migrateTogether(stores);
-  }
-
   /**
    * Opens a node's store and starts the node, killing it first if it is running. Also starts the
    * node's thread if that has exited.
@@ -132,14 +119,17 @@ export class NodeSupervisor {
    * @param peers Whether other nodes have the data that the store may have lost.
    */
   async start(address: ActorAddress, peers: Peers): Promise<StartedNode> {
-    const { nodes, directory } = this.options;
+    const { config, nodes, directory, migrations } = this.options;
     const node = nodes.get(address);
     if (!this.mayStart(node)) throw directory.directories.errorOf(node.id);
     const life = ++node.life;
     node.state = 'down';
     node.isAtRest = false;
     node.startingLife = life;
-    const started = this.startLife(address, life, peers);
+    const isMigration =
+      config.durability !== 'memory' && hasOlderFormat(directory.filesOf(node.id).storePath);
+    const run = () => this.startLife(address, node, life, peers, isMigration);
+    const started = isMigration ? migrations.enqueue(run) : run();
     this.starts.add(started);
     try {
       return await started;
@@ -152,20 +142,20 @@ export class NodeSupervisor {
     }
   }
 
-  private async startLife(address: ActorAddress, life: number, peers: Peers): Promise<StartedNode> {
-    const { nodes, threads, phase, directory, memory, redundancy, migrations } = this.options;
-    const node = nodes.get(address);
+  private async startLife(
+    address: ActorAddress,
+    node: HostedNode,
+    life: number,
+    peers: Peers,
+    isMigration: boolean,
+  ): Promise<StartedNode> {
+    const { nodes, threads, phase, directory, memory, redundancy } = this.options;
     const { threadIndex } = node;
     await threads.settled(threadIndex);
     this.checkLife(node, life);
     if (threads.get(threadIndex) === undefined) threads.start(threadIndex);
     const thread = this.threadOf(address);
-    const store = { node: this.taskOf(address, node), isSuspect: node.isSuspect, peers };
-    const corruption = await migrations.migrate(thread, store, () => this.checkLife(node, life));
     const isOpening = phase.current === 'opening';
-    // No store opens during a migration, which needs the memory.
-    if (isOpening) await migrations.settled;
-    this.checkLife(node, life);
     const { latest, areTransfersPaused } = this.options.ring();
     const disk = diskOf(
       latest.ring.members.find((one) => one.address === address) ?? { rack: null },
@@ -174,17 +164,20 @@ export class NodeSupervisor {
     if (phase.current === 'open') threads.notify(thread, [], 'slowDisk', address, node.diskDelayMs);
     const ioThreadLimit = ioThreadLimitOf(this.options.config, directory.directories.areSeveral);
     ioThreads.raiseLimit(ioThreadLimit);
+    const isThreadIdle = isOpening || !nodes.onThread(threadIndex).some((one) => this.isUp(one));
     const started = thread.control.call('startNode', {
-      ...store,
+      node: this.taskOf(address, node),
+      isSuspect: node.isSuspect,
+      peers,
       ioThreadLimit,
-      corruption,
       membership: encodeOnce(latest),
       arePaused: areTransfersPaused,
       down: isOpening ? [] : this.downNodes.filter((other) => other !== address),
       isBehind: disk !== null && redundancy.mustCatchUp(disk),
       isFounding: isOpening && directory.isNew,
       isOpening,
-      mayBlock: isOpening || !nodes.onThread(threadIndex).some((one) => this.isUp(one)),
+      // A migration takes long, and the thread may be that of the application.
+      mayBlock: isThreadIdle && !isMigration,
       life,
       memory: memory && shareOf(memory, address),
     });

@@ -89,12 +89,6 @@ export interface NodeStoreOptions {
    */
   readonly isSuspect?: boolean;
   /**
-   * The corruption that the caller has found while it tried to migrate the store.
-   *
-   * @default none
-   */
-  readonly corruption?: string | null;
-  /**
    * Whether the entire file is verified when it is opened.
    *
    * @default true if its last session has suspected corruption
@@ -113,11 +107,11 @@ export interface NodeStoreOptions {
    */
   readonly partitionCount?: number;
   /**
-   * Called repeatedly while a corrupt file is being salvaged.
+   * Called repeatedly while the file is being migrated or salvaged.
    *
    * @default no calls
    */
-  readonly onSalvageProgress?: (progress: StoreProgress) => void;
+  readonly onRebuildProgress?: (progress: StoreProgress) => void;
   /**
    * Returns the page limit of each file, with which tests simulate a disk that fills up and is
    * freed again. It is called on open and before each probe of a full disk.

@@ -87,13 +87,13 @@ export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore>
   }
   checkSqliteVersion(sqliteVersion());
   const diagnosis = new FailureDiagnosis(options);
-  let corruption = options.corruption ?? null;
+  let corruption: string | null = null;
   try {
-    if (yield* resumeInstallation(options.path)) corruption = null;
+    yield* resumeInstallation(options.path);
     while (corruption === null) {
-      corruption = migrateNow(options);
       try {
-        if (corruption === null) return yield* openOnce(options, null);
+        yield* migrateStore(options);
+        return yield* openOnce(options, null);
       } catch (error) {
         corruption = yield* diagnosis.examine(error);
       }
@@ -121,14 +121,6 @@ function* openOnce(options: NodeStoreOptions, corruption: string | null): DiskSt
   } catch (error) {
     mark.close();
     throw error;
-  }
-}
-
-/** Runs all steps of {@link migrateStore} without a pause, and returns its result. */
-function migrateNow(options: NodeStoreOptions): string | null {
-  for (const steps = migrateStore(options); ; options.onProgress?.()) {
-    const step = steps.next();
-    if (step.done) return step.value;
   }
 }
 

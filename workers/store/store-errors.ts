@@ -255,7 +255,7 @@ export function storeError(error: unknown, action: string, file: string): Ringle
  */
 export function openingError(
   error: unknown,
-  action: 'open' | 'create' | 'migrate',
+  action: 'open' | 'create',
   file: string,
 ): RingletError {
   const failure = writeReason(error, file);

@@ -22,7 +22,7 @@ import {
   syncDirectorySteps,
   syncFileSteps,
 } from '../wal/disk-steps.ts';
-import { companionSuffixes, pinnedWalSuffix } from '../wal/file-names.ts';
+import { companionSuffixes, pinnedWalSuffix, unfinishedSuffix } from '../wal/file-names.ts';
 import { protectLocks } from '../wal/late-close.ts';
 import { setAsideMismatchedWal } from './mismatched-wal.ts';
 import type { NodeStoreOptions } from './node-store.ts';
@@ -100,7 +100,7 @@ export function checkSqliteVersion(version: string): void {
  * @throws {RingletError} RINGLET_DISK_FULL, RINGLET_STORE_FAILED
  */
 export function* createStoreFile(file: string, meta: StoreMeta): DiskSteps {
-  const unfinished = `${file}.new`;
+  const unfinished = file + unfinishedSuffix;
   fs.rmSync(unfinished, { force: true });
   fs.rmSync(`${unfinished}-journal`, { force: true });
   try {

@@ -1,7 +1,7 @@
 /**
  * Starts, kills and closes the nodes of one thread. Their stores open and close in the background
  * (`store-queue.ts`), so the thread keeps serving its other nodes. A start blocks it only to read
- * the node's hints, and to fsync a migrated file or the WAL of an interrupted checkpoint.
+ * the node's hints, to checkpoint a store before its migration, and to fsync the WAL of an interrupted checkpoint.
  *
  * Invariants:
  * 1. A killed node handles no further message, and a start that was canceled never adds its node.
@@ -16,7 +16,6 @@ import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { NodeMeter } from '../../lib/core/runtime/node-meter.ts';
 import type { TurnRunner } from '../../lib/core/runtime/turn.ts';
 import { createMemoryImage, type MemoryImage } from '../../lib/core/store/memory-store.ts';
-import { migrateStore } from '../store/legacy/migration.ts';
 import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
 import { canceledStartError } from '../transport/control.ts';
 import type {
@@ -24,12 +23,10 @@ import type {
   NodeStart,
   NodeStartReport,
   StopReport,
-  StoreProgress,
-  StoreStart,
 } from '../transport/thread-messages.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import { progressOf, rootsOf, stateOf } from './node-stats.ts';
-import { type NodeEnvironment, nodeOf, openNode, storeOptionsFor } from './open-node.ts';
+import { type NodeEnvironment, nodeOf, openNode } from './open-node.ts';
 import { StoreQueue } from './store-queue.ts';
 
 /**
@@ -60,7 +57,6 @@ export class NodeLifecycle {
   private readonly lives = new Map<ActorAddress, number>();
   private readonly queues = new Map<ActorAddress, StoreQueue>();
   private readonly starts = new Map<ActorAddress, PendingStart>();
-  private readonly migrations = new Map<ActorAddress, Generator<StoreProgress, string | null>>();
   /**
    * The data that in-memory nodes keep when they are killed, if they run on the application's
    * thread. Nodes on worker threads lose their data, as applications expect.
@@ -169,32 +165,11 @@ export class NodeLifecycle {
     for (const start of this.starts.values()) start.arePaused = isPaused;
   }
 
-  // ------------------------------------------------------------------------------ Migrating stores
-
-  async advanceMigration(start: StoreStart): Promise<IteratorResult<StoreProgress, string | null>> {
-    const { address } = start.node;
-    let migration = this.migrations.get(address);
-    if (migration === undefined) {
-      const killed = this.kill(address);
-      migration = migrateStore(storeOptionsFor(start, this.random, this.environmentOf(address)));
-      this.migrations.set(address, migration);
-      await killed;
-    }
-    return migration.next();
-  }
-
-  endMigration(address: ActorAddress): void {
-    const migration = this.migrations.get(address);
-    this.migrations.delete(address);
-    migration?.return(null);
-  }
-
   // -------------------------------------------------------------------------------- Stopping nodes
 
   /** Stops a node or cancels its start immediately, and resolves when its files are closed. */
   kill(address: ActorAddress, mayBlock = false): Promise<void> {
     const { runner } = this.options;
-    this.endMigration(address);
     this.starts.get(address)?.aborter.abort(canceledStartError());
     const cell = runner.get(address);
     if (cell !== undefined) {

@@ -53,8 +53,6 @@ import {
   PROGRESS,
   type StopReport,
   type StoreFiles,
-  type StoreProgress,
-  type StoreStart,
   type ThreadNotice,
   type ThreadStats,
   type ThreadTask,
@@ -168,7 +166,7 @@ export class NodeThread {
       needsOtherThread: (other) => !this.router.isLocal(other),
       fsyncScheduler: this.fsyncScheduler,
       onProgress: this.reportProgress,
-      onSalvageProgress: (node, progress) => this.notify({ type: 'salvage', node, progress }),
+      onRebuildProgress: (node, progress) => this.notify({ type: 'rebuild', node, progress }),
       onLowFactor: (found) => this.notify({ type: 'low-factor', found }),
       onStarted: (address) => {
         this.ringNotifier.forget(address);
@@ -222,16 +220,6 @@ export class NodeThread {
       this.reportProgress();
       this.runTurn();
     }
-  }
-
-  /** Runs the next step of migrating a node's store. The node is killed first if it is running. */
-  advanceMigration(start: StoreStart): Promise<IteratorResult<StoreProgress, string | null>> {
-    return this.lifecycle.advanceMigration(start);
-  }
-
-  /** Releases the files of a migration, and cancels it unless it is complete. */
-  endMigration(address: ActorAddress): void {
-    this.lifecycle.endMigration(address);
   }
 
   /** Discards the retained data of an in-memory node that was killed. */

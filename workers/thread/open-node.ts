@@ -14,12 +14,7 @@ import { isAmnesia, lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts
 import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
 import { performance } from '../system/host-time.ts';
 import { ioThreads } from '../system/io-threads.ts';
-import type {
-  NodeStart,
-  StoreProgress,
-  StoreStart,
-  ThreadTask,
-} from '../transport/thread-messages.ts';
+import type { NodeStart, StoreProgress, ThreadTask } from '../transport/thread-messages.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
@@ -46,7 +41,7 @@ export interface NodeEnvironment {
   readonly fsyncScheduler: FsyncScheduler;
   /** Called periodically while the store is being opened or closed. */
   readonly onProgress: () => void;
-  readonly onSalvageProgress: (node: string, progress: StoreProgress) => void;
+  readonly onRebuildProgress: (node: string, progress: StoreProgress) => void;
   readonly onLowFactor: (found: LowFactor) => void;
   /** Overrides for the store's options, for tests. */
   readonly storeOptions: Partial<NodeStoreOptions>;
@@ -99,10 +94,10 @@ export function* openNode(
   }
 }
 
-export function storeOptionsFor(
-  { node, peers, isSuspect, corruption = null }: StoreStart,
+function storeOptionsFor(
+  { node, peers, isSuspect }: NodeStart,
   random: Prng,
-  { task, nodeCount, fsyncScheduler, onProgress, onSalvageProgress, storeOptions }: NodeEnvironment,
+  { task, nodeCount, fsyncScheduler, onProgress, onRebuildProgress, storeOptions }: NodeEnvironment,
 ): NodeStoreOptions {
   const { config, clusterId, bootId } = task;
   const idleGroup = Math.floor((node.address % nodeCount()) / IDLE_GROUP_SIZE);
@@ -126,9 +121,8 @@ export function storeOptionsFor(
     isSuspect,
     onProgress,
     fsyncScheduler,
-    corruption,
     partitionCount: config.partitions,
-    onSalvageProgress: (progress) => onSalvageProgress(node.id, progress),
+    onRebuildProgress: (progress) => onRebuildProgress(node.id, progress),
     ...storeOptions,
   };
 }

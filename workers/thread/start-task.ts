@@ -6,7 +6,6 @@
 
 import { forgetWarnings } from '../../lib/core/base/warn-once.ts';
 import { serveVerifications } from '../backup/stores/verifier-thread.ts';
-import { forgetFailedMigrations } from '../store/legacy/migration.ts';
 import { setImmediate } from '../system/host-time.ts';
 import { ioThreads } from '../system/io-threads.ts';
 import { threadPool } from '../system/thread-pool.ts';
@@ -54,7 +53,6 @@ async function reset(): Promise<boolean> {
     await new Promise<void>((resolve) => setImmediate(resolve));
   }
   forgetWarnings();
-  forgetFailedMigrations();
   const { heapTotal, external } = process.memoryUsage();
   return ioThreads.reset() && !threadPool.isCongested && heapTotal + external <= KEPT_BYTES_MAX;
 }

@@ -54,10 +54,13 @@ export interface CopyStatus {
   readonly unflushedBytes?: number;
 }
 
-/** The progress of one store's migration to the current format. */
+/** The progress of one store's migration or salvage. */
 export interface StoreProgress {
   readonly migratedBytes: number;
   readonly totalBytes: number;
+  readonly isSalvage?: boolean;
+  /** The copy of the old file, in the last report of a migration that has found user-defined tables. */
+  readonly keptPath?: string | undefined;
 }
 
 /** The settings that control how a node's store writes to disk. */
@@ -134,8 +137,6 @@ export interface NodeStart {
   readonly down: readonly ActorAddress[];
   /** True if the store's last session ended with a disk error, so its file must be checked. */
   readonly isSuspect: boolean;
-  /** The corruption that has prevented the migration of the store. @default none */
-  readonly corruption?: string | null;
   /**
    * True if the cluster may have acknowledged writes that reached no node on this node's disk. The
    * node then first runs anti-entropy on all partitions to fetch them.
@@ -152,9 +153,6 @@ export interface NodeStart {
   /** The read gate and this node's part of the read cache, or `null` if no memory is shared. */
   readonly memory: SharedMemory | null;
 }
-
-/** The part of a node's start that is needed to open or migrate its store. */
-export type StoreStart = Pick<NodeStart, 'node' | 'peers' | 'isSuspect' | 'corruption'>;
 
 /** The result of starting a node. */
 export interface NodeStartReport {
@@ -319,7 +317,7 @@ export type ThreadNotice =
       readonly isAtRest: boolean;
     }
   | { readonly type: 'closing'; readonly threadIndex: number; readonly progress: CloseProgress }
-  | { readonly type: 'salvage'; readonly node: string; readonly progress: StoreProgress }
+  | { readonly type: 'rebuild'; readonly node: string; readonly progress: StoreProgress }
   | { readonly type: 'low-factor'; readonly found: LowFactor }
   | { readonly type: 'verdicts'; readonly id: number; readonly events: readonly VerdictEvent[] };
 

@@ -14,20 +14,23 @@ export const pinnedWalSuffix = '-wal-pinned';
 /** The suffix of a complete file that is about to replace a corrupt one (`workers/store/salvage/`). */
 export const salvagedSuffix = '-salvaged';
 
-/** The suffix of the temporary copy from which salvage reads user-defined tables. */
-export const scratchSuffix = '-scratch';
+/** The suffix of the copy that a migration keeps of a file with user-defined tables. */
+export const beforeMigrationSuffix = '.before-migration';
 
-/** The suffixes of a migration's state, and of its unfinished file (`workers/store/legacy/`). */
-export const migrationStateSuffix = '.migration';
-export const partialSuffix = '.partial';
+/** The suffix of a file that is being written, and that later becomes the SQLite file. */
+export const unfinishedSuffix = '.new';
 
-/** The suffixes of all files of a migration, in the order in which they must be deleted. */
-export const migrationSuffixes = [
-  migrationStateSuffix,
-  partialSuffix,
-  `${partialSuffix}-journal`,
-  `${partialSuffix}-wal`,
-  '.new',
+/**
+ * The suffixes of the disposable files that an interrupted migration or salvage can leave. All but the
+ * last come from earlier releases.
+ */
+export const temporarySuffixes = [
+  '.migration',
+  '.partial',
+  '.partial-journal',
+  '.partial-wal',
+  '-scratch',
+  unfinishedSuffix,
 ] as const;
 
 /** The suffixes of the files that hold flushed data, in the order in which they must be copied. */
@@ -48,5 +51,4 @@ export const companionSuffixes = [
   blocksSuffix,
   ...logSuffixes,
   salvagedSuffix,
-  scratchSuffix,
 ] as const;

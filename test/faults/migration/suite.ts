@@ -7,9 +7,8 @@ import { Cluster } from '../../../lib/index.ts';
 import { findProblems, unpackCluster } from '../../helpers/migration/archived-cluster.ts';
 import type { Suite } from '../supervisor/suite.ts';
 
-/** The approximate number of progress reports for the whole archive, and the time between two. */
-const STEP_COUNT = 33;
-const STEP_MS = 15;
+/** The longest delay between a progress report and the kill that it triggers. */
+const DELAY_MS_MAX = 15;
 
 export const suite: Suite = {
   workload: new URL('./workload.ts', import.meta.url),
@@ -20,26 +19,23 @@ export const suite: Suite = {
     fs.mkdirSync(dataDir);
     const format = index % 2 === 0 ? 6 : 5;
     unpackCluster(dataDir, format);
-    // The old files are replaced after the last step, so many kills aim at that moment.
-    const steps = Array.from({ length: random.chance(0.3) ? 2 : 1 }, () =>
-      random.chance(0.3) ? Infinity : random.int(STEP_COUNT),
-    );
-    const kills = steps.map(
-      (step) => `kill after ${step === Infinity ? 'the last step' : `step ${step}`}`,
-    );
+    // An old file is replaced between 99% and 100%, so many kills aim at that moment.
+    const moments = Array.from({ length: random.chance(0.3) ? 2 : 1 }, () => ({
+      node: random.pick(['a', 'b', 'c']),
+      percent: random.chance(0.5) ? 90 + random.int(10) : random.int(90),
+    }));
+    const kills = moments.map(({ node, percent }) => `kill at ${percent}% of ${node}`);
     let progress: string[] = [];
 
     async function inject(): Promise<void> {
-      for (const step of steps) {
+      for (const { node, percent } of moments) {
         const child = await run.spawn({ dataDir, threads: random.pick([0, 1, 3]) });
         progress = [];
         child.send('open');
-        await run.until(
-          () => progress.length > step || progress.includes('c 100%') || progress.includes('open'),
-          'the migration',
-          1,
-        );
-        await run.runUpTo(STEP_MS);
+        const isDue = (text: string) =>
+          text === 'open' || (text[0] === node && Number.parseInt(text.slice(2), 10) >= percent);
+        await run.until(() => progress.some(isDue), 'the migration', 1);
+        await run.runUpTo(DELAY_MS_MAX);
         await child.stop('kill');
         report.trace(progress.join(', '));
       }

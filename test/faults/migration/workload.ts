@@ -1,4 +1,4 @@
-/** Opens a data directory, logs each step of its migration, and waits to be killed. */
+/** Opens a data directory, logs the progress of its migration, and waits to be killed. */
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
 

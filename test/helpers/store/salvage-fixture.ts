@@ -12,8 +12,10 @@ import {
   type NodeStoreOptions,
   openNodeStore,
 } from '../../../workers/store/open-store.ts';
+import { salvageStore } from '../../../workers/store/salvage/salvage-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
 import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
+import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import {
   bytesOf,
   keyOf,
@@ -23,6 +25,11 @@ import {
   textOf,
 } from './store-fixture.ts';
 import { compareRows, type PageInfo, StoredRows } from './table-layout.ts';
+
+interface OpenChange extends Partial<NodeStoreOptions> {
+  /** If this is set, the store is first salvaged with this reason. */
+  readonly corruption?: string;
+}
 
 type Files = ReadonlyMap<string, Buffer>;
 
@@ -70,7 +77,8 @@ export class SalvageFixture {
     });
   }
 
-  open(change: Partial<NodeStoreOptions> = {}): NodeStore {
+  open({ corruption, ...change }: OpenChange = {}): NodeStore {
+    if (corruption !== undefined) runBlocking(salvageStore(this.options(change), corruption));
     return openNodeStore(this.options(change));
   }
 
@@ -167,11 +175,7 @@ export class SalvageFixture {
    * @param status The expected status of the open.
    * @returns the number of existing records that are corrupt or in gaps
    */
-  countLost(
-    when = '',
-    change: Partial<NodeStoreOptions> = { corruption: 'a test' },
-    status = /salvaged/,
-  ): number {
+  countLost(when = '', change: OpenChange = { corruption: 'a test' }, status = /salvaged/): number {
     const store = this.open(change);
     try {
       assert.match(store.openReport.status, status, `${when}: ${store.openReport.detail}`);

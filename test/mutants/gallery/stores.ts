@@ -686,30 +686,12 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/legacy/migration-file.ts',
-        replace: 'synchronous = FULL',
-        by: 'synchronous = OFF',
-      },
-      {
-        file: 'workers/store/legacy/migration-file.ts',
-        replace: 'fs.fsyncSync(descriptor);',
-        by: '',
+        file: 'workers/store/replacement-file.ts',
+        replace: 'yield* this.syncSteps();\n    this.close();',
+        by: 'this.close();',
       },
     ],
     test: { file: 'test/unit/store/store-format.test.ts', title: 'format 6 survives a kill' },
-  },
-  {
-    id: 'migration-resumes-stale-copy',
-    bug: 'a migration continues its copy although the old store has changed',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'workers/store/legacy/migration-state.ts',
-        replace: 'identity === this.identity',
-        by: 'identity',
-      },
-    ],
-    test: { file: 'test/unit/store/resumed-migration.test.ts', title: 'another tool' },
   },
   {
     id: 'migration-drops-remains',
@@ -725,17 +707,17 @@ export const storeMutants: readonly Mutant[] = [
     test: { file: 'test/unit/store/store-format.test.ts', title: 'keep their remains' },
   },
   {
-    id: 'migration-replaces-early',
-    bug: 'a full disk leaves a cluster partly migrated, so the earlier release rejects it',
+    id: 'migration-drops-user-tables',
+    bug: 'the migration deletes the only file that has the tables of a user',
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/host/store-migrations.ts',
-        replace: "findSpaceShortage(paths, 'together') !== null",
-        by: 'paths.length > 0',
+        file: 'workers/store/legacy/migration.ts',
+        replace: 'hasUserTables(database) ?',
+        by: 'false ?',
       },
     ],
-    test: { file: 'test/threads/files/migration.test.ts', title: 'fills up before the last' },
+    test: { file: 'test/threads/files/migration.test.ts', title: 'user-defined tables' },
   },
   {
     id: 'quick-close-skips-fsync',

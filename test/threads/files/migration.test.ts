@@ -1,9 +1,9 @@
 /** Clusters, commands and continuous backups on data directories in store formats 5 and 6. */
-import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
+import { codeOf } from '../../../lib/core/errors.ts';
 import { Cluster, type ClusterOptions, type MigrationProgress } from '../../../lib/index.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { type SourceOptions, useOrCopy } from '../../../lib/terminal/use-or-copy.ts';
@@ -39,7 +39,7 @@ function olderStoresIn(directory: string): string[] {
   return namesIn(directory, /\.db$/).filter((name) => hasOlderFormat(path.join(directory, name)));
 }
 
-/** Enough space to migrate one archived store at a time, but not all three together. */
+/** Enough space to migrate one archived store. */
 const ONE_STORE_BYTES = 10e6;
 
 function reportFreeSpace(t: ExecutionContext, directory: string, freeBytes: () => number): void {
@@ -74,30 +74,33 @@ test.serial(
   },
 );
 
-test.serial(
-  'store migration: a killed start keeps its finished and partial copies [slow]',
-  async (t) => {
-    const dataDir = unpackCluster(quickFolder(t), 6);
-    const source = `import { Cluster } from '${import.meta.resolve('../../../lib/index.ts')}';
-    const onMigrationProgress = ({ node, migratedBytes, totalBytes }) =>
-      node === 'b' && migratedBytes > totalBytes / 2 && process.kill(process.pid, 'SIGKILL');
-    await Cluster.open({ dataDir: process.argv[1], threads: 0, onMigrationProgress });
-    process.exit();`;
-    spawnSync(process.execPath, ['--input-type=module', '--eval', source, dataDir]);
-    const completedHalves: Record<string, number> = {};
-    await using cluster = await Cluster.open({
-      ...patient,
-      dataDir,
-      onMigrationProgress({ node, migratedBytes, totalBytes }) {
-        completedHalves[node] ??= Math.floor((2 * migratedBytes) / totalBytes);
-        if (node !== 'c') t.not(migratedBytes, 0);
-      },
-    });
-    t.deepEqual(completedHalves, { a: 2, b: 1, c: 0 });
-    t.deepEqual(await findProblems(cluster), []);
-    t.deepEqual(namesIn(dataDir, /\.db\./), []);
-  },
-);
+test.serial('store migration: the event loop of the application keeps running', async (t) => {
+  const dataDir = unpackCluster(quickFolder(t), 6);
+  let wasUnfinished = false;
+  const onMigrationProgress = ({ node }: MigrationProgress) => {
+    wasUnfinished ||= fs.existsSync(path.join(dataDir, `${node}.db.new`));
+  };
+  await openAndClose({ dataDir, onMigrationProgress });
+  t.true(wasUnfinished);
+});
+
+test.serial('store migration: a file with user-defined tables is kept and reported', async (t) => {
+  const dataDir = unpackCluster(quickFolder(t), 6);
+  new Database(path.join(dataDir, 'b.db')).exec('CREATE TABLE chunk AS SELECT 7 AS a').close();
+  const messages: string[] = [];
+  const onWarning = (warning: Error) => {
+    if (codeOf(warning) === 'RINGLET_OLD_STORE_KEPT') messages.push(warning.message);
+  };
+  process.on('warning', onWarning);
+  t.teardown(() => void process.off('warning', onWarning));
+  await using cluster = await Cluster.open({ ...patient, dataDir });
+  t.deepEqual(await findProblems(cluster), []);
+  t.deepEqual(namesIn(dataDir, /\.db\./), ['b.db.before-migration']);
+  t.regex(messages.join(), /node b .*b\.db\.before-migration/);
+  const kept = new Database(path.join(dataDir, 'b.db.before-migration'));
+  t.deepEqual(kept.prepare('SELECT a FROM chunk').all(), [{ a: 7 }]);
+  kept.close();
+});
 
 test.serial('store migration: a progress listener that throws does not stop it', async (t) => {
   const onMigrationProgress = () => {
@@ -128,44 +131,6 @@ for (const format of [5, 6] as const) {
 }
 
 test.serial(
-  'store migration: no store is replaced if the disk fills up before the last one',
-  async (t) => {
-    const dataDir = unpackCluster(quickFolder(t), 6);
-    let freeBytes = 1e9;
-    reportFreeSpace(t, dataDir, () => freeBytes);
-    const onMigrationProgress = ({ node }: MigrationProgress) => {
-      if (node === 'b') freeBytes = 0;
-    };
-    await t.throwsAsync(openAndClose({ dataDir, onMigrationProgress }), {
-      code: 'RINGLET_DISK_FULL',
-      message: /c\.db/,
-    });
-    t.deepEqual(olderStoresIn(dataDir), ['a.db', 'b.db', 'c.db']);
-    t.deepEqual(namesIn(dataDir, /\.db\./), []);
-    freeBytes = ONE_STORE_BYTES;
-    await using cluster = await Cluster.open({
-      ...patient,
-      dataDir,
-      onMigrationProgress: () => void t.true(namesIn(dataDir, /\.db\.(new|partial)$/).length <= 1),
-    });
-    t.deepEqual(await findProblems(cluster), []);
-  },
-);
-
-test.serial(
-  'store migration: no store is replaced if only the smaller ones fit on the disk',
-  async (t) => {
-    const dataDir = unpackCluster(quickFolder(t), 6);
-    new Database(path.join(dataDir, 'c.db'))
-      .exec(`CREATE TABLE mine AS SELECT zeroblob(${ONE_STORE_BYTES})`)
-      .close();
-    reportFreeSpace(t, dataDir, () => ONE_STORE_BYTES);
-    await t.throwsAsync(openAndClose({ dataDir }), { code: 'RINGLET_DISK_FULL' });
-    t.deepEqual(olderStoresIn(dataDir), ['a.db', 'b.db', 'c.db']);
-  },
-);
-
-test.serial(
   'store migration: a store with a truncated block file is quarantined, and the others are migrated',
   async (t) => {
     const dataDir = unpackCluster(quickFolder(t));
@@ -174,7 +139,7 @@ test.serial(
     const { problems } = await inspectNode(survey, survey.nodes[0]!, signal);
     t.deepEqual(problems, ['the block file (.db-blocks) is missing or truncated']);
     await using cluster = await Cluster.open({ ...patient, dataDir });
-    t.deepEqual(namesIn(dataDir, /blocks|db\.(new|partial|migration)/), ['a.db.corrupt-1-blocks']);
+    t.deepEqual(namesIn(dataDir, /blocks|db\.new/), ['a.db.corrupt-1-blocks']);
     t.is(await cluster.map('teas').count(), Object.keys(archivedItems()).length);
   },
 );
@@ -293,11 +258,11 @@ needing(
   disk !== null,
   test.serial,
 )(
-  'a migration that runs out of space leaves the old stores intact, and can be repeated [slow]',
+  'a migration that runs out of space leaves its store intact, and can be repeated [slow]',
   async (t) => {
     const dataDir = unpackCluster(path.join(disk!, 'data'), 6);
     const onMigrationProgress = ({ node }: MigrationProgress) => {
-      if (node === 'c') fillDisk(disk!);
+      if (node === 'a' && !fs.existsSync(path.join(disk!, 'fill'))) fillDisk(disk!);
     };
     await t.throwsAsync(openAndClose({ dataDir, onMigrationProgress }), {
       code: 'RINGLET_DISK_FULL',

@@ -60,21 +60,3 @@ test('a sort fails if its temporary data is corrupt', (t) => {
   }
   t.throws(() => [...new RecordSorter(database).sort(read())], { message: /checksum/ });
 });
-
-test('a sort with several passes can be resumed after any row or pause [slow]', (t) => {
-  const [database, rows] = [openDatabase(t), createRows(400)];
-  const sorted: TableChange[] = [];
-  let { state } = new RecordSorter(database);
-  let hasPausedInPass = false;
-  while (sorted.length < rows.length) {
-    state = JSON.parse(JSON.stringify(state));
-    const [row] = new RecordSorter(database, state).sort(rows.slice(state.inputCount));
-    if (row !== undefined) sorted.push(row);
-    hasPausedInPass ||= state.merging.length > 0;
-  }
-  t.true(hasPausedInPass);
-  t.deepEqual(
-    sorted,
-    rows.toSorted((one, other) => Number(one.key > other.key) - Number(one.key < other.key)),
-  );
-});

@@ -316,22 +316,15 @@ test('salvage reads a file that another tool has rebuilt', (t) => {
   }
 });
 
-test('salvage keeps the readable rows of user-defined tables', (t) => {
+test('salvage reports that user-defined tables remain in the corrupt file', (t) => {
   const fixture = new SalvageFixture(t, 10);
-  new Database(fixture.file)
-    .exec(`
-    CREATE TABLE mine (a, b); CREATE INDEX by_a ON mine (a);
-    CREATE VIEW total AS SELECT count(*) AS count FROM mine INDEXED BY by_a WHERE a > 0;
-    WITH n (a) AS (SELECT 1 UNION SELECT a + 1 FROM n LIMIT 100)
-    INSERT INTO mine SELECT a, zeroblob(500) FROM n`)
-    .close();
-  const { pageno, ncell } = fixture.pagesOf('mine', 'leaf')[2]!;
-  fixture.damage(pageno);
+  new Database(fixture.file).exec('CREATE TABLE mine AS SELECT 7 AS a').close();
   fixture.damage(1, (page) => page.fill(0, 0, 100));
+  const corrupt = fs.readFileSync(fixture.file);
   const store = fixture.open();
-  t.regex(store.openReport.detail, /user-defined tables are incomplete/);
+  t.regex(store.openReport.detail, /user-defined tables were not copied; .*a\.db\.corrupt-1/);
   store.close();
-  t.deepEqual(fixture.query('SELECT * FROM total'), [{ count: 100 - ncell }]);
+  t.true(corrupt.equals(fs.readFileSync(`${fixture.file}.corrupt-1`)));
 });
 
 test('salvage recovers from a checkpoint that a bad block of the SQLite WAL has interrupted [slow]', async (t) => {

@@ -21,6 +21,7 @@ import {
 import { readTables } from '../../../workers/store/tables/read-tables.ts';
 import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
 import { syncDirectory, syncFile } from '../../../workers/system/sync-files.ts';
+import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { archivedRecords, unpackStore } from '../../helpers/store/store-archive.ts';
 import {
   bytesOf,
@@ -40,6 +41,10 @@ const p0 = partitionId(0);
 function open(file: string, change: Partial<NodeStoreOptions> = {}): NodeStore {
   const limits = { bufferCountMax: 1000, bufferBytesMax: 2 ** 25 };
   return openNodeStore(storeOptions(file, { limits, ...change }));
+}
+
+function migrate(file: string): void {
+  runBlocking(migrateStore(storeOptions(file)));
 }
 
 /** Fails unless the store has exactly what was archived, by key and in its listings. */
@@ -103,7 +108,7 @@ for (let format = 1; format < STORE_FORMAT_VERSION; format++) {
         disk.namedImage(),
       );
     disk.onSync = capture;
-    for (const _ of migrateStore(storeOptions(file))) capture();
+    runBlocking(migrateStore(storeOptions(file)), capture);
     capture();
     for (const [index, image] of images.entries()) {
       writeImage(image, restored);
@@ -118,7 +123,7 @@ for (let format = 1; format < STORE_FORMAT_VERSION; format++) {
         code: 'RINGLET_DISK_FULL',
         message: /needs about \d MiB/,
       });
-      t.false(fs.existsSync(`${file}.partial`));
+      t.false(fs.existsSync(`${file}.new`));
     }
     checkOpens(t, file, 'with space');
   });
@@ -127,7 +132,7 @@ for (let format = 1; format < STORE_FORMAT_VERSION; format++) {
 test('a leftover block file is deleted', (t) => {
   const file = unpackStore(5, temporaryFolder(t));
   const blocks = fs.readFileSync(`${file}-blocks`);
-  Array.from(migrateStore(storeOptions(file)));
+  migrate(file);
   fs.writeFileSync(`${file}-blocks`, blocks);
   checkOpens(t, file, 'killed after the rename');
 });
@@ -155,7 +160,7 @@ test('a corrupt row of the journal table is still reported after the migration',
     ),
   );
   t.throws(() => open(file, { hasPeers: false }), { message: /1 corrupt row/ });
-  Array.from(migrateStore(storeOptions(file)));
+  migrate(file);
   t.false(hasOlderFormat(file));
   t.throws(() => open(file, { hasPeers: false }), { code: 'RINGLET_STORE_ROLLED_BACK' });
 });
@@ -184,16 +189,11 @@ for (const [format, migrated] of [
   [8, 11],
   [9, 11],
 ] as const) {
-  test(`format ${format} becomes format ${migrated} with the same rows, session, log and user tables`, (t) => {
+  test(`format ${format} becomes format ${migrated} with the same rows, session and log`, (t) => {
     const file = unpackStore(format, temporaryFolder(t));
-    withDatabase(file, (database) => database.exec('CREATE TABLE chunk AS SELECT 7 AS a'));
-    const read = () => [
-      dumpRows(file),
-      fs.readFileSync(`${file}-log0`, 'latin1'),
-      withDatabase(file, (database) => database.prepare('SELECT a FROM chunk').all()),
-    ];
+    const read = () => [dumpRows(file), fs.readFileSync(`${file}-log0`, 'latin1')];
     const before = read();
-    Array.from(migrateStore(storeOptions(file)));
+    migrate(file);
     t.is(formatInHeader(file), migrated);
     t.deepEqual(read(), before);
   });
@@ -219,7 +219,7 @@ test('migration: corrupt rows and values keep their remains, and can be overwrit
   rows.overwriteValue({ key: 'large 1' }, new Uint8Array(700));
   rows.overwriteValue({ space: 'hints' }, new Uint8Array(700));
   const before = dumpRows(file);
-  Array.from(migrateStore(storeOptions(file)));
+  migrate(file);
   t.false(hasOlderFormat(file));
   t.deepEqual(dumpRows(file), before);
   const scanned = withDatabase(file, (database) => [...readTables(new RecordTables(database))]);
@@ -258,27 +258,15 @@ for (const [title, damage] of Object.entries(damages)) {
 test('the migration completes a salvage that an earlier release was installing', (t) => {
   const file = unpackStore(6, temporaryFolder(t));
   fs.copyFileSync(unpackStore(8, temporaryFolder(t)), `${file}-salvaged`);
-  Array.from(migrateStore(storeOptions(file)));
+  open(file).close();
   t.deepEqual([file, `${file}.corrupt-1`].map(formatInHeader), [STORE_FORMAT_VERSION_MAX, 6]);
 });
 
-test('the migration keeps the tables, views and indexes that a user has added', (t) => {
-  const file = unpackStore(5, temporaryFolder(t));
-  withDatabase(file, (database) =>
-    database.exec(`
-    CREATE TABLE "my ""t" (a, b, c AS (a - 1)); INSERT INTO "my ""t" VALUES (9007199254740993, 1.0);
-    CREATE INDEX mine ON "my ""t" (a); CREATE INDEX obsolete ON large (key);
-    CREATE VIEW described AS SELECT a || ' ' || c || ' ' || typeof(b) FROM "my ""t" INDEXED BY mine;
-    CREATE TABLE value (a); INSERT INTO value VALUES ('renamed');
-    CREATE VIRTUAL TABLE words USING fts5(a); INSERT INTO words VALUES ('green tea'); ANALYZE`),
-  );
+test('the files of a migration that an earlier release has interrupted are deleted', (t) => {
+  const file = unpackStore(6, temporaryFolder(t));
+  for (const suffix of ['.migration', '.partial', '.partial-journal', '.new'])
+    fs.writeFileSync(file + suffix, 'unfinished');
   checkOpens(t, file, 'migrated');
-  const found = withDatabase(file, (database) =>
-    ['described', 'user_value', "words('tea')"].map((name) =>
-      database.prepare(`SELECT * FROM ${name}`).pluck().get(),
-    ),
-  );
-  t.deepEqual(found, ['9007199254740993 9007199254740992 real', 'renamed', 'green tea']);
 });
 
 const additions: Record<string, string> = {

@@ -110,7 +110,7 @@ function* verifyRows(
 
   const survey = new RowSurvey(closing?.spentCountMax);
   const flushed = tables
-    ? readTables(tables, spaceNames, null, PAGE_COUNT)
+    ? readTables(tables, spaceNames, PAGE_COUNT)
     : new LegacyReader(database).records();
   for (const row of closing ? flushed : currentRows(flushed, logged)) {
     survey.add(row);

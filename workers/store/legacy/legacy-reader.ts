@@ -14,9 +14,7 @@ import {
   KEYSPACE_COUNT,
   keyspaceIdOf,
   PARTITION_COUNT_MAX,
-  partitionOfKeyspace,
   spaceNames,
-  spaceOf,
 } from '../../../lib/core/store/keyspace-id.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { ifExists } from '../../system/lost-files.ts';
@@ -24,10 +22,9 @@ import { blocksSuffix } from '../../wal/file-names.ts';
 import { CorruptBlockError, RowOrderError } from '../store-errors.ts';
 import { usedBytesOf } from '../store-format.ts';
 import { tableNames } from '../tables/key-table.ts';
-import type { RowPosition, TableChange } from '../tables/record-tables.ts';
+import type { TableChange } from '../tables/record-tables.ts';
 import { blobOf, bytesOf, type LazyStatement, prepareLazily } from '../tables/statements.ts';
 import { checkTablePages } from './legacy-schema.ts';
-import { createReadPosition, type ReadPosition } from './read-position.ts';
 import { correctByte, type LegacyRow, unseal } from './sealed-record.ts';
 import {
   BLOCK_PAGE_BYTES,
@@ -42,7 +39,8 @@ type TableRow = [partition: PartitionId, key: Buffer, sealed: Buffer];
 export class LegacyReader implements BlockSource {
   /** The size of the pages that are in use, in both files. */
   readonly totalBytes: number;
-  position: ReadPosition = createReadPosition();
+  /** The approximate size of the data that has been read so far. */
+  readBytes = 0;
   private readonly database: Database.Database;
   private readonly runs: readonly SortedRun[];
   private readonly selectLarge: LazyStatement;
@@ -66,14 +64,12 @@ export class LegacyReader implements BlockSource {
 
   /** Yields the newest record of each key that has one, sorted by keyspace ID and key. */
   *records(): Generator<TableChange, void> {
-    const { after } = this.position;
-    const layers = [...this.runs.map((run) => readRun(run, this)), this.readTables(after)];
+    const layers = [...this.runs.map((run) => readRun(run, this)), this.readTables()];
     this.blockFile = ifExists(() => fs.openSync(this.database.name + blocksSuffix, 'r'));
     try {
       for (const row of mergeLayers(layers)) {
         const { keyspaceId, key, content } = row;
-        if (content === 'removed' || (after !== null && !precedes(after, row))) continue;
-        this.position.after = { keyspaceId, key };
+        if (content === 'removed') continue;
         yield { keyspaceId, key, record: content === 'large' ? this.readLarge(row) : content };
       }
     } finally {
@@ -83,24 +79,17 @@ export class LegacyReader implements BlockSource {
     }
   }
 
-  private *readTables(start: RowPosition | null): Generator<LegacyRow, void> {
-    const firstSpace = start && spaceOf(start.keyspaceId);
-    for (const space of spaceNames.slice(
-      firstSpace === null ? 0 : spaceNames.indexOf(firstSpace),
-    )) {
-      const isResumed = start !== null && space === firstSpace;
-      // The reader that reached `start` has already checked its table.
-      if (!isResumed) checkTablePages(this.database, tableNames[space]);
-      const where = isResumed ? 'WHERE (partition, key) >= (?, ?)' : '';
-      const bound = isResumed ? [partitionOfKeyspace(start.keyspaceId), blobOf(start.key)] : [];
-      const select = this.database.prepare<unknown[], TableRow>(
-        `SELECT partition, key, sealed FROM ${tableNames[space]} ${where} ORDER BY partition, key`,
+  private *readTables(): Generator<LegacyRow, void> {
+    for (const space of spaceNames) {
+      checkTablePages(this.database, tableNames[space]);
+      const select = this.database.prepare<[], TableRow>(
+        `SELECT partition, key, sealed FROM ${tableNames[space]} ORDER BY partition, key`,
       );
-      for (const [partition, key, sealed] of select.raw().iterate(...bound)) {
+      for (const [partition, key, sealed] of select.raw().iterate()) {
         if (partition < 0 || partition >= PARTITION_COUNT_MAX) throw new RowOrderError();
         const row = unseal(keyspaceIdOf(space, partition), key, sealed);
         if (row.content === CORRUPT && hasCorruptKey(row, sealed)) throw new RowOrderError();
-        this.position.readBytes += key.length + sealed.length;
+        this.readBytes += key.length + sealed.length;
         yield row;
       }
     }
@@ -108,14 +97,14 @@ export class LegacyReader implements BlockSource {
 
   private readLarge({ keyspaceId, key }: LegacyRow): TableChange['record'] {
     const sealed = this.selectLarge().get(keyspaceId, blobOf(key));
-    this.position.readBytes += bytesOf(sealed).length;
+    this.readBytes += bytesOf(sealed).length;
     const { content } = unseal(keyspaceId, blobOf(key), sealed);
     return content instanceof Uint8Array ? content : CORRUPT;
   }
 
   readBlockRow(id: number): unknown {
     const block = this.selectBlock().get(id);
-    this.position.readBytes += bytesOf(block).length;
+    this.readBytes += bytesOf(block).length;
     return block;
   }
 
@@ -131,7 +120,7 @@ export class LegacyReader implements BlockSource {
         throw new CorruptBlockError('is missing or truncated');
       }
     }
-    this.position.readBytes += bytes.length;
+    this.readBytes += bytes.length;
     return bytes;
   }
 }
@@ -163,7 +152,7 @@ function* mergeLayers(layers: readonly Generator<LegacyRow, void>[]): Generator<
   }
 }
 
-function precedes(one: RowPosition, other: RowPosition): boolean {
+function precedes(one: LegacyRow, other: LegacyRow): boolean {
   return one.keyspaceId === other.keyspaceId
     ? one.key < other.key
     : one.keyspaceId < other.keyspaceId;

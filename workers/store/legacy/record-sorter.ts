@@ -5,8 +5,6 @@
  *
  * The runs are stored in a temporary table of the new store file. Each chunk is deleted once it is read,
  * so the sorted records reuse its pages, and the sort needs almost no disk space of its own.
- *
- * Invariant: whenever the sort yields, its state and that table suffice to continue it.
  */
 import type Database from 'better-sqlite3';
 import { spaceOf } from '../../../lib/core/store/keyspace-id.ts';
@@ -18,35 +16,25 @@ import { ChunkTable, RunReader, RunWriter, type SpilledRun } from './spilled-run
 const MERGE_COUNT_MAX = 128;
 
 /** The amount of spilled data after which the sort can be paused. */
-const STEP_BYTES = 1024 * 1024;
-
-export interface SortState {
-  /** The runs that await a merge. New rows are appended to the last one. */
-  readonly runs: SpilledRun[];
-  /** The runs that an additional pass is merging into the last run. */
-  merging: SpilledRun[];
-  /** The partition of the last input row, or `null` once the input has ended. */
-  partition: number | null;
-  inputCount: number;
-  outputCount: number;
-}
+const STEP_BYTES = 256 * 1024;
 
 export class RecordSorter {
-  readonly state: SortState;
   private readonly chunks: ChunkTable;
   private readonly writer: RunWriter;
+  /** The runs that await a merge. New rows are appended to the last one. */
+  private readonly runs: SpilledRun[] = [];
+  private inputCount = 0;
+  private outputCount = 0;
   private stepBytes = 0;
 
-  /** @param state The state of an interrupted sort, whose input must continue where it stopped. */
-  constructor(database: Database.Database, state?: SortState) {
-    this.state = state ?? { runs: [], merging: [], partition: -1, inputCount: 0, outputCount: 0 };
+  constructor(database: Database.Database) {
     this.chunks = new ChunkTable(database);
     this.writer = new RunWriter(this.chunks);
   }
 
   /** The fraction of the records that have been returned. */
   get outputFraction(): number {
-    return this.state.outputCount / Math.max(1, this.state.inputCount);
+    return this.outputCount / Math.max(1, this.inputCount);
   }
 
   /**
@@ -55,26 +43,17 @@ export class RecordSorter {
    * @param rows Rows that are sorted by keyspace ID and key. A key that is out of order stays so.
    */
   *sort(rows: Iterable<TableChange | undefined>): Generator<TableChange | undefined, void> {
-    const { state } = this;
-    const { runs } = state;
-    if (state.partition !== null) yield* this.spillPartitions(rows);
-    while (state.merging.length > 0 || runs.length > MERGE_COUNT_MAX) {
-      if (state.merging.length === 0) {
-        state.merging = runs.splice(
-          0,
-          Math.min(MERGE_COUNT_MAX, runs.length - MERGE_COUNT_MAX + 1),
-        );
-        runs.push(this.writer.beginRun());
-      }
-      for (const row of this.merge(state.merging)) if (this.spill(row)) yield;
+    const { runs } = this;
+    yield* this.spillPartitions(rows);
+    while (runs.length > MERGE_COUNT_MAX) {
+      const merged = runs.splice(0, Math.min(MERGE_COUNT_MAX, runs.length - MERGE_COUNT_MAX + 1));
+      runs.push(this.writer.beginRun());
+      for (const row of this.merge(merged)) if (this.spill(row)) yield;
       this.writer.flush();
-      state.merging = [];
     }
     for (const row of this.merge(runs)) {
-      state.outputCount++;
+      this.outputCount++;
       yield row;
-      // The pause makes the caller write its last rows, which reuse the pages of the last chunks.
-      if (state.outputCount === state.inputCount) yield;
     }
     yield* this.chunks.drop();
   }
@@ -83,29 +62,25 @@ export class RecordSorter {
   private *spillPartitions(
     rows: Iterable<TableChange | undefined>,
   ): Generator<TableChange | undefined, void> {
-    const { state, writer } = this;
+    let partition = -1;
     for (const row of rows) {
       if (row === undefined || spaceOf(row.keyspaceId) !== 'records') {
-        // Only salvage pauses its input. It does so often, and never resumes a sort.
-        if (row !== undefined) writer.flush();
         yield row;
         continue;
       }
-      if (row.keyspaceId !== state.partition) state.runs.push(writer.beginRun());
-      state.partition = row.keyspaceId;
-      state.inputCount++;
+      if (row.keyspaceId !== partition) this.runs.push(this.writer.beginRun());
+      partition = row.keyspaceId;
+      this.inputCount++;
       if (this.spill(row)) yield;
     }
-    writer.flush();
-    state.partition = null;
+    this.writer.flush();
   }
 
   /** Adds a row to the last run, and returns true if a pause is due. */
   private spill(row: TableChange): boolean {
-    this.stepBytes += this.writer.add(this.state.runs.at(-1)!, row);
+    this.stepBytes += this.writer.add(this.runs.at(-1)!, row);
     if (this.stepBytes < STEP_BYTES) return false;
     this.stepBytes = 0;
-    this.writer.flush();
     return true;
   }
 

@@ -16,7 +16,6 @@ import type Database from 'better-sqlite3';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { CorruptBlockError } from '../store-errors.ts';
 import { checkTablePages, hasColumn } from './legacy-schema.ts';
-import type { ReadPosition } from './read-position.ts';
 import { correctByte, type LegacyRow, unseal } from './sealed-record.ts';
 
 /** The page size of the block file. A block is one page, unless a single row needs more. */
@@ -53,7 +52,6 @@ export interface SortedRun extends RunRow {
 
 /** Provides the bytes of blocks, from the block file and from the table `block`. */
 export interface BlockSource {
-  readonly position: ReadPosition;
   readPages(pages: Uint32Array): Buffer;
   readBlockRow(id: number): unknown;
 }
@@ -94,13 +92,11 @@ function decodeList(bytes: unknown, runNumber: number): BlockList {
   return { salt: words[1]!, ends: words.subarray(4, end), pages: words.subarray(end) };
 }
 
-/** Yields the rows of a run in their stored order, starting with its current block. */
+/** Yields the rows of a run in their stored order. */
 export function* readRun(run: SortedRun, source: BlockSource): Generator<LegacyRow, void> {
   const { list, number } = run;
   const blockCount = list?.ends.length ?? splitBlock(run.starts, number, -1).length;
-  const { blockIndexes } = source.position;
-  for (let index = blockIndexes[number] ?? 0; index < blockCount; index++) {
-    blockIndexes[number] = index;
+  for (let index = 0; index < blockCount; index++) {
     const block =
       list === null
         ? source.readBlockRow(run.first_block + index)

@@ -32,15 +32,14 @@ const HEAD_BYTES = 11;
 /** The number of free pages that are removed from the file in one step. */
 const VACUUM_PAGE_COUNT = 256;
 
-/** The unread rows of a run, the first of which begins at `offset` in the chunk `chunkId`. */
+/** The unread rows of a run, the first of which begins in the chunk `chunkId`. */
 export interface SpilledRun {
   chunkId: number;
-  offset: number;
   rowCount: number;
 }
 
 export class ChunkTable {
-  nextId: number;
+  nextId = 1;
   private readonly database: Database.Database;
   private readonly insert: Database.Statement<[number, number, Uint8Array]>;
   private readonly select: Database.Statement<[number], { checksum: number; bytes: Buffer }>;
@@ -48,11 +47,7 @@ export class ChunkTable {
 
   constructor(database: Database.Database) {
     this.database = database;
-    database.exec(
-      'CREATE TABLE IF NOT EXISTS chunk (id INTEGER PRIMARY KEY, checksum INTEGER, bytes BLOB)',
-    );
-    this.nextId =
-      1 + (database.prepare<[], number>('SELECT max(id) FROM chunk').pluck().get() ?? 0);
+    database.exec('CREATE TABLE chunk (id INTEGER PRIMARY KEY, checksum INTEGER, bytes BLOB)');
     this.insert = database.prepare('INSERT INTO chunk VALUES (?, ?, ?)');
     this.select = database.prepare('SELECT checksum, bytes FROM chunk WHERE id = ?');
     this.deleteOne = database.prepare('DELETE FROM chunk WHERE id = ?');
@@ -99,7 +94,7 @@ export class RunWriter {
   /** Ends the current run, and returns a new one. */
   beginRun(): SpilledRun {
     this.flush();
-    return { chunkId: this.chunks.nextId, offset: 0, rowCount: 0 };
+    return { chunkId: this.chunks.nextId, rowCount: 0 };
   }
 
   /** Appends a row of the record table to the newest run, and returns its size. */
@@ -136,10 +131,7 @@ export class RunWriter {
   }
 }
 
-/**
- * Calls of {@link advance} and {@link readRow} must alternate. Only the latter removes a row from the
- * run, so another reader can take over at any time.
- */
+/** Calls of {@link advance} and {@link readRow} must alternate. */
 export class RunReader {
   keyspaceId = 0 as KeyspaceId;
   key: RecordKey = NO_KEY;
@@ -147,7 +139,7 @@ export class RunReader {
   private readonly run: SpilledRun;
   private chunkId: number;
   private chunk: Buffer;
-  private offset: number;
+  private offset = 0;
   private isCorrupt = false;
   private contentSize = 0;
 
@@ -156,7 +148,6 @@ export class RunReader {
     this.run = run;
     this.chunkId = run.chunkId;
     this.chunk = run.rowCount === 0 ? Buffer.alloc(0) : chunks.read(run.chunkId);
-    this.offset = run.offset;
   }
 
   /** Reads the key of the next row. Returns false at the end of the run. */
@@ -175,7 +166,6 @@ export class RunReader {
     const content = bytesOf(this.read(this.contentSize));
     const endId = --run.rowCount === 0 ? this.chunkId + 1 : this.chunkId;
     while (run.chunkId < endId) this.chunks.remove(run.chunkId++);
-    run.offset = this.offset;
     return this.isCorrupt
       ? { keyspaceId, key, record: CORRUPT, remains: content }
       : { keyspaceId, key, record: content };

@@ -1,14 +1,14 @@
 /**
  * Salvage rebuilds a corrupt store from its verifiable rows and its write-ahead log, and records what is
- * missing as gaps (`lib/core/store/gaps.ts`). It streams the rows, so apart from the log's keys and the new
- * file's manifest, it keeps only a few numbers per page, and one key per orphaned page, in memory.
+ * missing as gaps (`lib/core/store/gaps.ts`). It streams the rows, so apart from the log's keys,
+ * it keeps only a few numbers per page, and one key per orphaned page, in memory.
  *
  * It reads format 6 and later, and always writes the current format. Formats 1 to 5 are quarantined
  * instead: they have no manifest, and an unreadable sorted run would uncover older versions.
  *
  * Hundreds of separate gaps are merged, and can then include intact keys. Older files have unerased free pages,
  * so if the pointer map and the free list are both lost, accepting a gap can bring back very old values.
- * The readable rows of tables that others have added are kept, but not their triggers or unique indexes.
+ * Tables that others have added are not copied, so they remain only in the old file.
  *
  * Invariants:
  * 1. Outside its gaps, the new store has exactly the records of the old one, unless it reports a
@@ -16,40 +16,27 @@
  * 2. The old files are only read and renamed.
  * 3. After a crash or an error at any point, the next open repeats or completes the salvage.
  */
-import fs from 'node:fs';
 import { quote, RingletError } from '../../../lib/core/errors.ts';
 import { PARTITION_COUNT_MAX, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import { type DiskSteps, throttleProgress } from '../../wal/disk-steps.ts';
-import { salvagedSuffix, scratchSuffix } from '../../wal/file-names.ts';
+import { salvagedSuffix } from '../../wal/file-names.ts';
 import { HighWaterMarkFile } from '../high-water-mark.ts';
-import { hasFreeSpace } from '../legacy/migration-space.ts';
 import { RecordSorter } from '../legacy/record-sorter.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
 import { StorePages } from '../pages/store-pages.ts';
-import { ReplacementFile } from '../replacement-file.ts';
+import { hasFreeSpace, noSpaceError, ReplacementFile } from '../replacement-file.ts';
 import { isDiskFull, writeReason } from '../store-errors.ts';
 import { checkOwner, firstUnusedNumber } from '../store-file.ts';
-import { STORE_FORMAT_VERSION_MAX } from '../store-format.ts';
-import type { TableChange } from '../tables/record-tables.ts';
-import { bytesOf } from '../tables/statements.ts';
+import { STORE_FORMAT_VERSION_MAX, storeTableNames } from '../store-format.ts';
 import { examineBlocks } from '../unreadable-blocks.ts';
 import { installSalvagedFile } from './installation.ts';
 import { KeySurvey, type SurveyedFile } from './key-survey.ts';
 import { readLoggedCommits } from './logged-commits.ts';
 import { OrphanedRows } from './orphaned-rows.ts';
-import { positionOf } from './positions.ts';
 import { findRecordOrder } from './record-order.ts';
 import { reportRow } from './salvage-report.ts';
 import { SalvagedRows } from './salvaged-rows.ts';
-import { salvageUserObjects } from './user-objects.ts';
 import { ValueLookup } from './value-lookup.ts';
-
-/** The limits of one transaction. Other nodes on the same thread wait while it runs. */
-const STEP_COUNT = 256;
-const STEP_BYTES = 256 * 1024;
-
-/** The number of transactions between fsyncs, which keep the final fsync short. */
-const SYNC_STEP_COUNT = 128;
 
 /**
  * Salvages a closed store, and keeps its old files as `NODE.db.corrupt-N`.
@@ -62,10 +49,12 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
   const { path } = options;
   const mark = HighWaterMarkFile.read(options.markPath ?? `${path}.mark`);
   const keptPath = `${path}.corrupt-${firstUnusedNumber(path, 'corrupt')}`;
-  fs.rmSync(path + scratchSuffix, { force: true });
   const target = new ReplacementFile(path);
   const pages = yield* StorePages.open(path, mark.walCheckpoint);
   const totalBytes = pages.file.pageCount * pages.file.pageSize;
+  const reportProgress = (migratedBytes: number) =>
+    options.onRebuildProgress?.({ migratedBytes, totalBytes, isSalvage: true });
+  const failure = `Cannot salvage the corrupt store ${quote(path)}: rebuilding it`;
   try {
     const tree = yield* pages.readTree();
     const file = { pages, tree, order: yield* findRecordOrder(pages, tree) };
@@ -77,27 +66,22 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
     }
     if (pages.meta !== null) checkOwner(options, pages.meta);
     const log = yield* readLoggedCommits(options, pages, mark);
-    if (!hasFreeSpace(path, totalBytes)) throw noSpaceError(path, totalBytes);
+    if (!hasFreeSpace(path, totalBytes)) throw noSpaceError(failure, totalBytes);
 
-    options.onSalvageProgress?.({ migratedBytes: 0, totalBytes });
+    reportProgress(0);
     yield* values.load(pages.rootOf('value'));
     const { partitionCount = PARTITION_COUNT_MAX } = options;
     target.create(log.meta, options.diskPagesMax?.(), STORE_FORMAT_VERSION_MAX);
     const sorter = file.order === 'key' ? null : new RecordSorter(target.connection);
     const rows = new SalvagedRows({ ...file, values, orphans, log, partitionCount, sorter });
-    const reportProgress = throttleProgress(() =>
-      options.onSalvageProgress?.({
-        migratedBytes: Math.min(target.size, totalBytes - 1),
-        totalBytes,
-      }),
-    );
-    yield* writeChanges(target, rows.changes(), reportProgress);
+    const onStep = throttleProgress(() => reportProgress(Math.min(target.size, totalBytes - 1)));
+    yield* target.write(rows.changes(), onStep);
     log.index.release();
 
     const details = [problem, `the store was rebuilt, and ${rows.summary}`];
     if (log.rollback !== null) details.unshift(log.rollback.detail);
-    if (!(yield* salvageUserObjects(pages, path, target)))
-      details.push('user-defined tables are incomplete');
+    const names = pages.schemaNames().filter((name) => !String(name).startsWith('sqlite_'));
+    if (names.length > storeTableNames.length) details.push('user-defined tables were not copied');
     details.push(`the corrupt file was renamed to ${quote(keptPath)}`);
     const report = { status: 'salvaged', ...log.rollback, detail: details.join('; ') } as const;
     target.apply([reportRow({ report, commitNumber: log.meta.writtenNumber })]);
@@ -105,13 +89,13 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
     yield* target.saveAs(path + salvagedSuffix);
   } catch (error) {
     if (error instanceof RingletError || !isDiskFull(writeReason(error, path))) throw error;
-    throw noSpaceError(path, Math.max(totalBytes, 1.1 * target.size), error);
+    throw noSpaceError(failure, Math.max(totalBytes, 1.1 * target.size), error);
   } finally {
     pages.file.close();
     target.discard();
   }
   yield* installSalvagedFile(path, keptPath);
-  options.onSalvageProgress?.({ migratedBytes: totalBytes, totalBytes });
+  reportProgress(totalBytes);
   return true;
 }
 
@@ -135,44 +119,4 @@ function* checkReadErrors(options: NodeStoreOptions, { file }: StorePages): Disk
   if (file.readErrors.size === 0) return;
   yield* examineBlocks(options);
   yield* file.confirmReadErrors();
-}
-
-function* writeChanges(
-  target: ReplacementFile,
-  changes: Iterable<TableChange | undefined>,
-  onStep: () => void,
-): DiskSteps {
-  const batch = new Map<string, TableChange>();
-  let [bytes, stepCount] = [0, 0];
-  const flush = () => {
-    target.apply([...batch.keys()].sort().map((position) => batch.get(position)!));
-    batch.clear();
-    bytes = 0;
-  };
-  for (const change of changes) {
-    if (change === undefined) {
-      yield;
-      continue;
-    }
-    batch.set(positionOf('key', change.keyspaceId, change.key), change);
-    bytes += bytesOf(change.record).length;
-    if (batch.size < STEP_COUNT && bytes < STEP_BYTES) continue;
-    flush();
-    onStep();
-    if (++stepCount % SYNC_STEP_COUNT === 0) yield* target.syncSteps();
-    yield;
-  }
-  flush();
-}
-
-function noSpaceError(storePath: string, neededBytes: number, cause?: unknown): RingletError {
-  return new RingletError(
-    'RINGLET_DISK_FULL',
-    `Cannot salvage the corrupt store ${quote(storePath)}: rebuilding it needs about ${Math.ceil(neededBytes / 2 ** 20)} MiB of free disk space`,
-    {
-      cause,
-      definite: true,
-      advice: "Free up space on that disk, then retry. The node's files are unchanged.",
-    },
-  );
 }

@@ -1,7 +1,7 @@
 /** Reads and verifies all flushed records of a store, in the order of their rows. */
-import { type SpaceName, spaceNames, spaceOf } from '../../../lib/core/store/keyspace-id.ts';
+import { type SpaceName, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import type { TableEntry } from './key-row.ts';
-import type { RecordTables, RowPosition, TableChange } from './record-tables.ts';
+import type { RecordTables, TableChange } from './record-tables.ts';
 
 /** The default number of records that are read at a time. */
 const PAGE_COUNT = 32;
@@ -12,18 +12,13 @@ const LARGE_BYTES = 2 * 1024 * 1024;
 /** A complete record, with its verified digest if the tables store one. */
 export type TableRow = TableChange & Pick<TableEntry, 'complete'>;
 
-/** @param after The last row of an earlier read, which this one continues. */
 export function* readTables(
   tables: RecordTables,
   spaces: readonly SpaceName[] = spaceNames,
-  after: RowPosition | null = null,
   pageCount = PAGE_COUNT,
 ): Generator<TableRow> {
-  const firstSpace = after && spaceOf(after.keyspaceId);
-  for (const space of firstSpace === null ? spaces : spaces.slice(spaces.indexOf(firstSpace))) {
-    for (let page of tables.pages(space, pageCount, space === firstSpace ? after! : undefined)) {
-      if (after !== null)
-        page = page.filter((row) => row.key !== after.key || row.keyspaceId > after.keyspaceId);
+  for (const space of spaces) {
+    for (const page of tables.pages(space, pageCount)) {
       const isLarge = page.reduce((sum, row) => sum + (row.complete?.size ?? 0), 0) > LARGE_BYTES;
       for (const part of isLarge ? page.map((entry) => [entry]) : [page]) {
         const entries = tables.withValues(part, ({ keyspaceId }) => keyspaceId);

@@ -60,8 +60,6 @@ import { readPage } from './verified-page.ts';
 
 export type { TableChange };
 
-export type RowPosition = Pick<TableChange, 'keyspaceId' | 'key'>;
-
 export function createRecordTablesSql(format: number): string {
   const keyTables = spaceNames.map((space) => createKeyTableSql(space, format));
   return [...keyTables, createValueTableSql, createManifestTableSql].join(';');
@@ -237,18 +235,12 @@ export class RecordTables {
     return new TableCursor(run, range, countMax, this.outlineIn);
   }
 
-  /**
-   * Yields all outlines of a table in pages of about `count`. The table may change between pages.
-   *
-   * @param start A row of this table. The first page then begins at its key.
-   */
-  *pages(space: SpaceName, count: number, start?: RowPosition): Generator<KeyspaceEntry[], void> {
+  /** Yields all outlines of a table in pages of about `count`. The table may change between pages. */
+  *pages(space: SpaceName, count: number): Generator<KeyspaceEntry[], void> {
     const table = this.keys[space];
-    let partition: PartitionId | null = 0 as PartitionId;
-    if (!table.isSortedByKey)
-      partition = start ? partitionOfKeyspace(start.keyspaceId) : this.nextPartition(space, null);
-    for (let from = start?.key ?? NO_KEY; partition !== null; from = NO_KEY) {
-      let range: RowRange | null = { from, to: END_KEY, order: 'ascending', filter: null };
+    let partition = table.isSortedByKey ? (0 as PartitionId) : this.nextPartition(space, null);
+    while (partition !== null) {
+      let range: RowRange | null = { from: NO_KEY, to: END_KEY, order: 'ascending', filter: null };
       while (range !== null) {
         const { rows, rest } = readPage(this.runOf(table.keyspaceOf(partition)), range, count);
         yield rows.map((row) => {
