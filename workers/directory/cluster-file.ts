@@ -21,10 +21,10 @@ import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts'
 import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import type { RecordedState } from '../../lib/core/store/opening.ts';
 import { isReadError } from '../store/store-errors.ts';
+import { sha256 } from '../system/crypto.ts';
 import { isCursorKey, newCursorKey } from '../system/cursor-key.ts';
 import { randomBytes } from '../system/random.ts';
 import { renameFile } from '../system/rename-file.ts';
-import { sha256 } from '../system/sha256.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
 import { virtualHost } from '../system/virtual-host.ts';
 import {

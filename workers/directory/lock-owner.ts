@@ -5,8 +5,8 @@
 import Database from 'better-sqlite3';
 import { isOutOfSpace, sqliteCodeOf } from '../store/store-errors.ts';
 import { systemBootId } from '../system/boot-id.ts';
+import { sha256 } from '../system/crypto.ts';
 import { containerName, type FileIdentity, hasOpen, startOf } from '../system/processes.ts';
-import { sha256 } from '../system/sha256.ts';
 import type { Owner, Sharing } from './owner.ts';
 
 /** The sharing modes, indexed by the number that the lock file stores for each. */

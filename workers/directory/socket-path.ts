@@ -14,8 +14,8 @@ import type { Server, Socket } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { codeOf } from '../../lib/core/errors.ts';
+import { sha256 } from '../system/crypto.ts';
 import { renameFile } from '../system/rename-file.ts';
-import { sha256 } from '../system/sha256.ts';
 import { MARKS_DIRECTORY } from './directory-names.ts';
 
 export const SOCKET_FILE = 'ringlet.sock';

@@ -10,6 +10,7 @@
 import type { KeyObject } from 'node:crypto';
 import { binaryStringOf, bytesOfBinaryString } from '../../lib/core/base/bytes.ts';
 import type { CursorCipher } from '../../lib/core/base/cursor.ts';
+import { loadCrypto } from './crypto.ts';
 import { randomBytes } from './random.ts';
 
 const ALGORITHM = 'aes-256-gcm';
@@ -18,9 +19,6 @@ const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 const CACHED_COUNT_MAX = 1024;
 const CACHED_BYTES_MAX = 256;
-
-/** Loads `node:crypto` for the first cursor, because many applications have no use for it (see `random.ts`). */
-const crypto = () => process.getBuiltinModule('node:crypto');
 
 /** Returns a new key in its stored form, which is the hex encoding of an AES key and an HMAC key. */
 export function newCursorKey(): string {
@@ -78,9 +76,9 @@ export class CursorKey implements CursorCipher {
   #encrypt(plain: Uint8Array, isRepeatable: boolean): Uint8Array {
     const [aes, hmac] = this.#secretKeys();
     const nonce = isRepeatable
-      ? crypto().createHmac('sha256', hmac).update(plain).digest().subarray(0, NONCE_BYTES)
-      : crypto().randomBytes(NONCE_BYTES);
-    const cipher = crypto().createCipheriv(ALGORITHM, aes, nonce);
+      ? loadCrypto().createHmac('sha256', hmac).update(plain).digest().subarray(0, NONCE_BYTES)
+      : loadCrypto().randomBytes(NONCE_BYTES);
+    const cipher = loadCrypto().createCipheriv(ALGORITHM, aes, nonce);
     return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
   }
 
@@ -89,7 +87,11 @@ export class CursorKey implements CursorCipher {
     const cached = this.#plaintexts.get(binaryStringOf(message));
     if (cached !== undefined) return bytesOfBinaryString(cached);
     const [aes] = this.#secretKeys();
-    const decipher = crypto().createDecipheriv(ALGORITHM, aes, message.subarray(0, NONCE_BYTES));
+    const decipher = loadCrypto().createDecipheriv(
+      ALGORITHM,
+      aes,
+      message.subarray(0, NONCE_BYTES),
+    );
     decipher.setAuthTag(message.subarray(-TAG_BYTES));
     const plain = decipher.update(message.subarray(NONCE_BYTES, -TAG_BYTES));
     try {
@@ -104,7 +106,7 @@ export class CursorKey implements CursorCipher {
     if (this.#keys !== null) return this.#keys;
     const bytes = Buffer.from(this.#stored!, 'hex');
     const keyAt = (start: number) =>
-      crypto().createSecretKey(bytes.subarray(start, start + KEY_BYTES));
+      loadCrypto().createSecretKey(bytes.subarray(start, start + KEY_BYTES));
     this.#keys = [keyAt(0), keyAt(KEY_BYTES)];
     return this.#keys;
   }
