@@ -39,10 +39,10 @@ limits them. A rate is sustained if the store completes it in time. If the load
 generator, --clients or the client's window is the bottleneck, a notice says so.
 
 --requests reads a CSV file with the columns time, operation, key and size, or
-with the layout of Twitter's or Meta's cache traces. The file can be compressed
-with gzip or zstd. In --columns, time, operation, key and size take a header or
-a column number; read, write, delete and ignore take operation names, joined by
-"+"; and unit takes s, ms, us or ns.
+with the layout of Twitter's or Meta's cache traces. A file whose name ends in
+.gz is decompressed. In --columns, time, operation, key and size take a header
+or a column number; read, write, delete and ignore take operation names, joined
+by "+"; and unit takes s, ms, us or ns.
 
 --simulated runs the same client and nodes in virtual time, with modeled links,
 disks and node capacity. Its figures depend on the command and --seed (1 by

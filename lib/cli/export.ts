@@ -85,9 +85,9 @@ export async function exportDirectory(
     );
     return ExitStatus.Ok;
   }
-  if (file?.endsWith('.gz') === true) {
-    terminal.output.remark(
-      'Warning: The file is not compressed, despite its name. To compress it, omit the file and pipe the export to gzip.',
+  if (/\.gz$/i.test(file ?? '')) {
+    throw new InputError(
+      'An export is not compressed, so its name cannot end in .gz. To compress it, omit the file and pipe the export to gzip.',
     );
   }
   const isShown = file === undefined && process.stdout.isTTY === true;

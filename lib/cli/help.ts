@@ -429,15 +429,15 @@ ${exitStatuses({ 0: 'the export is complete', 1: 'the export failed, or may be m
 export const importHelp: CommandHelp = {
   summary: 'Import JSON Lines or a DynamoDB export into a data directory',
   description:
-    'Import the JSON Lines that "ringlet export" writes, or a table that was exported from DynamoDB. The input may be compressed with gzip or zstd, and may be one JSON array instead of lines.',
+    'Import the JSON Lines that "ringlet export" writes, or a table that was exported from DynamoDB. A file whose name ends in .gz is decompressed.',
   details: `
 Each line replaces the stored value of its key, and other keys are not changed.
 An import is idempotent, so you can run it again after an interruption. Keys
 that already have the imported value are not rewritten. Indexes are created
 after the last line. A truncated file of "ringlet export --full" is an error.
 
-The input is UTF-8 or UTF-16, and is streamed. A line can have up to 256 MiB. A
-key can have up to 1024 bytes, unless it comes from a full export.
+The input is UTF-8, and is streamed. A line can have up to 256 MiB. A key can
+have up to 1024 bytes, unless it comes from a full export.
 
 A DynamoDB export must have the format DYNAMODB_JSON. It becomes a table that
 "ringlet serve --data <dir>" serves. The options --nodes, --threads,

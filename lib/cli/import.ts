@@ -13,18 +13,17 @@ import {
 } from '../../workers/internal.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { type Limits, limitRanges } from '../core/config/limits.ts';
-import {
-  adviceOf,
-  isRingletError,
-  problemOf,
-  type RingletError,
-  reworded,
-} from '../core/errors.ts';
+import type { RingletError } from '../core/errors.ts';
 import type { Cluster } from '../index.ts';
 import { indexesOf } from '../maps/api/internal.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { BadLines } from '../terminal/input/bad-lines.ts';
-import { openText, type TextFormat, type TextInput } from '../terminal/input/text-input.ts';
+import {
+  openText,
+  type TextFormat,
+  type TextInput,
+  textProblemOf,
+} from '../terminal/input/text-input.ts';
 import { recordQuorums } from '../terminal/last-run.ts';
 import { type ClusterArguments, clusterOptionsOf } from '../terminal/options.ts';
 import { formatCount, plural } from '../terminal/output.ts';
@@ -52,7 +51,6 @@ const FORM: TextFormat = {
   // One line holds an exported key with all of its siblings, so this limit must allow for several
   // values of the maximum size.
   lineBytesMax: 256 * 2 ** 20,
-  acceptsArray: true,
 };
 
 /**
@@ -93,6 +91,8 @@ export async function importDirectory(
       return await toTables();
     }
     const bad = new BadLines(terminal.output, given.skipBad ?? false);
+    const problem = first === null || bad.areSkipped ? null : textProblemOf(first);
+    if (problem !== null) throw new InputError(`The first line ${problem}. ${FORM.advice}`);
     const { maxValueSize } = given;
     const isFull = first !== null && beginsFullExport(first);
     const limits = {
@@ -102,7 +102,7 @@ export async function importDirectory(
     };
     // The cluster opens only after a valid line has been found, so that an input without valid
     // lines does not create a data directory.
-    const lines = await untilAborted(fromFirstUsable(all, bad, input, limits), terminal.signal);
+    const lines = await untilAborted(fromFirstUsable(all, bad, limits), terminal.signal);
     const usual = clusterOptionsOf(given);
     const options = {
       ...usual,
@@ -114,7 +114,7 @@ export async function importDirectory(
       const { output, signal } = terminal;
       if (usual.replication !== undefined) recordQuorums(cluster);
       using _progress = showProgress('import', input.size, () => input.bytesRead);
-      const onBadLine = (error: RingletError) => bad.add(withUnit(error, input));
+      const onBadLine = (error: RingletError) => bad.add(error);
       const { checkEncoding = true } = given;
       const options = { signal, checkEncoding, ...(bad.areSkipped && { onBadLine }) };
       const result = await cluster.import(lines, options);
@@ -127,8 +127,6 @@ export async function importDirectory(
       output.result({ ...result, badCount: bad.count });
       return bad.count === 0 ? ExitStatus.Ok : ExitStatus.Failed;
     });
-  } catch (error) {
-    throw isRingletError(error) ? withUnit(error, input) : error;
   } finally {
     input.close();
   }
@@ -142,16 +140,6 @@ async function buildTableIndexes(cluster: Cluster, signal: AbortSignal): Promise
       if (codec === itemCodec.name) await map.page({ index, limit: 1, signal });
     }
   }
-}
-
-/** Makes an error about a line refer to an element instead, if the input is a JSON array. */
-function withUnit(error: RingletError, { unit }: TextInput): RingletError {
-  if (unit === 'Line' || !error.message.startsWith('Line ')) return error;
-  const problem = problemOf(error).replace('Line', unit).replace(': The line ', ': The element ');
-  const advice = adviceOf(error)
-    ?.replace('Fix the line', 'Fix the element')
-    .replace('on its own line', 'in the array, with commas between them');
-  return reworded(error, problem, { advice });
 }
 
 /** @throws {InputError} if a directory holds a cluster or its backups instead of a DynamoDB export */
@@ -208,7 +196,6 @@ async function peek(
 async function fromFirstUsable(
   lines: AsyncGenerator<Uint8Array>,
   bad: BadLines,
-  input: TextInput,
   limits: Partial<Limits>,
 ): Promise<AsyncIterable<Uint8Array>> {
   for (let number = 1; ; number++) {
@@ -222,7 +209,7 @@ async function fromFirstUsable(
     }
     if (isBlank(line)) continue;
     const problem = problemOfLine(line, number, limits);
-    if (problem !== null) bad.add(withUnit(problem, input));
+    if (problem !== null) bad.add(problem);
     else return continueWith(number - 1, line, lines);
   }
 }

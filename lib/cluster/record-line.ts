@@ -219,7 +219,7 @@ export function oversizedValue(size: string, valueBytesMax: number): RingletErro
 }
 
 function arrayLine(): RingletError {
-  return invalidLine('The line is a JSON array instead of an object', ONE_RECORD_A_LINE);
+  return invalidLine('The line is a JSON array instead of an object', CONVERT_ARRAY);
 }
 
 function parseJson(line: string | Uint8Array, valueBytesMax: number): LineMembers {
@@ -249,6 +249,7 @@ const LARGE_KEY =
 const RECORD_FIELDS = ['map', 'bucket', 'export', 'key', 'json'];
 
 const ONE_RECORD_A_LINE = 'Write each record as one JSON object on its own line.';
+const CONVERT_ARRAY = `${ONE_RECORD_A_LINE} To convert an array of records, use \`jq -c '.[]'\`.`;
 const CONVERT_FILE =
   'Convert the file to JSON Lines, with a line such as {"map":"users","key":"ann","json":{"name":"Ann"}} for each item.';
 
@@ -277,7 +278,7 @@ function parseText(text: string): unknown {
  * quotes the user's data, whereas this description shows at most one character.
  */
 function describeJsonError(text: string, message: string): [reason: string, advice?: string] {
-  if (/^\s*\[/.test(text)) return [': it starts an array', ONE_RECORD_A_LINE];
+  if (/^\s*\[/.test(text)) return [': it starts an array', CONVERT_ARRAY];
   if (!/^\s*[{}\]"]/.test(text)) return [': it does not start with "{"', CONVERT_FILE];
   const position = Number(/ position (\d+)/.exec(message)?.[1] ?? Number.NaN);
   if (position >= text.trimEnd().length || /end of JSON/.test(message)) {

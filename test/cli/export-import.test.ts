@@ -42,9 +42,9 @@ test('export writes a data directory to JSON Lines, and import reads them from s
   if (process.platform !== 'win32') t.is(fs.statSync(file!).mode & 0o777, 0o600);
   const text = fs.readFileSync(file!, 'utf8');
   t.is(text, '{"bucket":"notes","key":"n","text":"milk\\u2028 of notes"}\n');
-  const zipped = createSession();
-  await exportDirectory(from!, `${file}.gz`, { bucket: ['notes'] }, zipped);
-  t.regex(zipped.remarks[0]!, /^Warning: The file is not compressed/);
+  await t.throwsAsync(exportDirectory(from!, `${file}.gz`, {}, createSession()), {
+    message: /cannot end in \.gz/,
+  });
   const misspelt = createSession();
   await t.throwsAsync(exportDirectory(from!, `${file}-0`, { bucket: ['note'] }, misspelt), {
     message: /Did you mean "notes".*--allow-empty/,

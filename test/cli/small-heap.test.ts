@@ -31,7 +31,6 @@ const line = (json: string): string => `{"map":"m","key":"k","json":${json}}`;
 const IMPORT = 'import data input --nodes 1';
 const rejected: [title: string, command: string, input: () => string, message: RegExp][] = [
   ['a deep line', IMPORT, () => line(deep()), /Line 1: .* nested deeper/],
-  ['a deep element', IMPORT, () => `[${line(deep())}]`, /Element 1: .* nested deeper/],
   ['an oversized value', IMPORT, () => line(wide()), /valueBytesMax/],
   ['many nested arrays', IMPORT, () => line(`[${`${deep(50)},`.repeat(1e5)}0]`), /heap limit/],
   [
@@ -64,15 +63,6 @@ for (const [title, command, input, message] of rejected) {
     t.true(status === 1 || status === 2, `status ${status}`);
   });
 }
-
-test.serial('import streams a JSON array that is too large to parse at once', (t) => {
-  const records = Array.from(
-    { length: 600 },
-    (_, key) => `{"map":"m","key":"${key}","json":${wide(10_000)}}`,
-  );
-  const { stdout, stderr } = run(t, [MAIN, ...IMPORT.split(' ')], `[${records}]\n`);
-  t.regex(stdout, /^600 keys written/, stderr);
-});
 
 test.serial('writes reject values of 400 MB', (t) => {
   const program = `

@@ -2,12 +2,11 @@
  * Tests input files in common encodings and formats. Each command either reads the file, or reports the
  * problem and its location.
  */
-import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
-import { commandLine, runBriefly } from '../helpers/command/command.ts';
+import { runBriefly } from '../helpers/command/command.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 const SMALL = ['--nodes', '1', '--durability', 'memory'] as const;
@@ -57,11 +56,10 @@ const noWorkloads: [title: string, content: string | Uint8Array, message: RegExp
   ],
   ['a misspelled property', 'recordcuont=5', /Did you mean `recordcount`/],
   ['no properties', '# nothing', /No workload properties were found in /],
-  ['invalid UTF-8', Buffer.from('# é\ntable=é', 'latin1'), /:2: the line is not valid UTF-8/],
   [
-    'gzipped PDF content',
-    gzipSync('%PDF-1.7'),
-    /is a PDF file\. Pass a YCSB property file in plain text/,
+    'invalid UTF-8',
+    Buffer.from('a=1\ntable=é', 'latin1'),
+    /Line 2 .* not valid UTF-8.* YCSB property file/,
   ],
   ['more than 1 MiB of text', 'a=1\n'.repeat(300_000), /larger than the limit of 1 MiB/],
 ];
@@ -78,9 +76,8 @@ for (const [title, content, message] of noWorkloads) {
 
 const line = '{"bucket":"notes","key":"n","text":"milk"}\r\n';
 
-test.serial('import: accepts UTF-16 and gzipped files', async (t) => {
-  for (const content of [utf16(line), gzipSync(line), gzipSync(utf16(line))]) {
-    const file = save(t, 'lines.jsonl', content);
+test.serial('import: accepts plain and gzipped files', async (t) => {
+  for (const file of [save(t, 'a.jsonl', line), save(t, 'a.jsonl.gz', gzipSync(line))]) {
     const folder = path.join(path.dirname(file), 'data');
     const { status, stdout, stderr } = await runBriefly(['import', folder, file, '--nodes', '1']);
     t.is(status, 0, stderr);
@@ -99,15 +96,14 @@ const noLines: [title: string, content: string | Uint8Array, message: RegExp, ar
     line.replace('milk', 'x'.repeat(2 ** 23 + 1)),
     /^ringlet: Line 1: The value is 8388609 bytes/,
   ],
-  ['an array of numbers', '[1,2]', /^ringlet: Line 1: The line is a JSON array/],
-  ['an array of other objects', '[{"id":1}]', /^ringlet: Element 1: /],
-  ['a truncated array', `[${line}`, /^ringlet: The JSON array in .* is not closed/],
+  ['an array', `[${line.trim()}]`, /^ringlet: Line 1: The line is a JSON array.* `jq -c /],
+  ['an array on several lines', `[\n${line}]`, /^ringlet: Line 1: .* starts an array.* `jq -c /],
   [
     'Latin-1 text',
     Buffer.from(line.replace('milk', 'café'), 'latin1'),
-    /^ringlet: Line 1: The line is not valid UTF-8/,
+    /^ringlet: The first line is not valid UTF-8/,
   ],
-  ['an Excel workbook', 'PK\x03\x04 xl/', /an Excel workbook\. Pass a JSON Lines file/],
+  ['UTF-16 text', utf16(line), /save it as UTF-8\. Pass a JSON Lines file/],
   ['an empty file', '\n', /nothing to import/],
   [
     'a file in which --skip-bad skips every line',
@@ -164,24 +160,10 @@ test.serial(
   },
 );
 
-test.serial('start: accepts a UTF-16 script, and rejects a line with invalid UTF-8', async (t) => {
-  const good = await runBriefly(['start', ...SMALL], { input: utf16('put a milk\r\nget a\r\n') });
-  t.is(good.stderr, '');
-  t.regex(good.stdout, /\nstored\nmilk\n$/);
+test.serial('start: rejects a line with invalid UTF-8', async (t) => {
   const input = Buffer.from('put a café\nget a\n', 'latin1');
   const bad = await runBriefly(['start', ...SMALL], { input });
   t.is(bad.status, 1);
-  t.is(bad.stderr, 'Line 1 is not valid UTF-8. Save the file as UTF-8.\n');
+  t.regex(bad.stderr, /^Line 1 is not valid UTF-8 text\. .* save it as UTF-8\.\n$/);
   t.regex(bad.stdout, /\n\(nothing\)\n$/);
-});
-
-test.serial('start: rejects a PDF file on stdin before it opens a cluster', (t) => {
-  const [command, ...args] = commandLine(['start', ...SMALL]);
-  const file = fs.openSync(save(t, 'script', '%PDF-1.7'), 'r');
-  const options = { encoding: 'utf8' as const, stdio: [file, 'pipe' as const, 'pipe' as const] };
-  const { status, stdout, stderr } = spawnSync(command!, args, options);
-  fs.closeSync(file);
-  t.is(stderr, 'ringlet: stdin is a PDF file. Save the script as plain text.\n');
-  t.is(stdout, '');
-  t.is(status, 2);
 });

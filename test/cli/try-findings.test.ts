@@ -64,7 +64,7 @@ test('a baseline accepts findings by their function, and keeps the entries that 
     { ...entry, fault: 'conflicts' },
   ];
   const text = JSON.stringify({ version: 1, accepted: [accepted, fixed, untested] });
-  fs.writeFileSync(file, `\ufeff${text}\r\n`, 'utf16le');
+  fs.writeFileSync(file, `\ufeff${text}\r\n`);
   const options = ['--only', 'lost-updates', '--baseline', file];
   t.like(await tryStore(folder, ...options), { status: 0, outdatedBaseline: [fixed] });
   t.like(await tryStore(folder, ...options, '--update-baseline'), { status: 0 });

@@ -19,7 +19,7 @@ export interface JsonLimits {
 }
 
 /** The character codes that give JSON its structure. */
-export const JsonCode = {
+const JsonCode = {
   quote: 0x22,
   comma: 0x2c,
   colon: 0x3a,

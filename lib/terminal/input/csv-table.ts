@@ -4,7 +4,7 @@
  */
 import { InputError } from '../exit.ts';
 import { type CsvItem, CsvParser, splitFields } from './csv.ts';
-import { openText, type TextFormat, textOf } from './text-input.ts';
+import { openText, type TextFormat } from './text-input.ts';
 
 export interface CsvLayout {
   readonly separator: string;
@@ -80,11 +80,9 @@ export async function* readTable<Layout extends CsvLayout>(
         `${file} is a pipe, but the input must be read twice. Save it to a file first.`,
       );
     }
-    for await (const lines of input.lines) {
+    for await (const lines of input.texts()) {
       for (let start = 0; start < lines.length; start += BATCH_LINES_MAX) {
-        const items = lines
-          .slice(start, start + BATCH_LINES_MAX)
-          .flatMap((bytes) => parse(textOf(bytes)));
+        const items = lines.slice(start, start + BATCH_LINES_MAX).flatMap(parse);
         if (columns !== null) yield { columns, items };
       }
     }

@@ -24,10 +24,7 @@ const FORM: TextFormat = {
   lineBytesMax: 16 * 2 ** 20,
 };
 
-/**
- * Opens stdin as a script.
- * @throws {InputError} if the input is not text
- */
+/** Opens stdin as a script. */
 export async function openScript(): Promise<Script> {
   const input = await openText(undefined, FORM);
   return { commands: readCommands(input), close: () => input.close() };
@@ -45,9 +42,10 @@ async function* readCommands(input: TextInput): AsyncGenerator<ScriptLine> {
     for (const line of lines) {
       number += 1;
       const text = textOf(line).trim();
-      if (text === '' || text.startsWith('#')) continue;
-      commandCount += 1;
       const problem = textProblemOf(line);
+      // An invalid comment is reported too, because commands may follow a carriage return in it.
+      if (problem === null && (text === '' || text.startsWith('#'))) continue;
+      commandCount += 1;
       yield { text, problem: problem === null ? null : `Line ${number} ${problem}.` };
     }
   }

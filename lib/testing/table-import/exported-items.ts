@@ -14,7 +14,6 @@ import type { Write } from '../../embedding/move/table-access.ts';
 import {
   openText,
   type TextFormat,
-  type TextInput,
   textOf,
   textProblemOf,
 } from '../../terminal/input/text-input.ts';
@@ -24,7 +23,6 @@ const FORM: TextFormat = {
   advice: 'Pass a DynamoDB export in the DYNAMODB_JSON format.',
   // An item has at most 400 KB, and JSON escapes can expand each of its bytes to six.
   lineBytesMax: 4 * 2 ** 20,
-  acceptsArray: true,
 };
 
 /** DynamoDB allows 32 levels of attributes, and each takes two levels of JSON. */
@@ -33,7 +31,6 @@ const JSON_LIMITS = { depthMax: 100 };
 /** A parsed line of an export file. */
 export interface ExportedLine {
   readonly file: string;
-  readonly unit: TextInput['unit'];
   /** The line number, starting at 1. */
   readonly number: number;
   /** The put or delete request that the line represents, or the reason why the line is invalid. */
@@ -59,7 +56,7 @@ export async function* readItems(
       for (const line of lines) {
         number++;
         if (textOf(line).trim() === '') continue;
-        yield { file, unit: input.unit, number, content: contentOf(line) };
+        yield { file, number, content: contentOf(line) };
       }
     }
   } finally {

@@ -185,8 +185,8 @@ function itemOf(write: Write): Item {
   return 'PutRequest' in write ? write.PutRequest.Item : write.DeleteRequest.Key;
 }
 
-function problemOfLine({ file, unit, number }: ExportedLine, problem: string): InputError {
-  return new InputError(asSentence(`${unit} ${number} of ${file} ${problem}`));
+function problemOfLine({ file, number }: ExportedLine, problem: string): InputError {
+  return new InputError(asSentence(`Line ${number} of ${file} ${problem}`));
 }
 
 function checkKeys({ TableName, KeySchema }: TableDescription, keys?: readonly string[]): void {

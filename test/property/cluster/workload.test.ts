@@ -180,8 +180,7 @@ test('property file: escaped names and values round-trip', (t) => {
       // A backslash before one of these letters would make it another character.
       .map((pair) => (/^\\[tnrfu]$/.test(pair) && !['\\n', '\\r'].includes(pair) ? pair[1]! : pair))
       .join('');
-  // U+FFFD indicates invalid UTF-8, and is rejected.
-  const plain = text.filter((value) => !/[nr\ufffd]/.test(value));
+  const plain = text.filter((value) => !/[nr]/.test(value));
   fc.assert(
     fc.property(plain, plain, (name, value) => {
       const parsed = parseProperties(`${escaped(name)}=${escaped(value)}\n`, 'w');

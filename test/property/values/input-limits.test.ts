@@ -1,4 +1,4 @@
-/** Fuzzes the checks that run before input is parsed or encoded, and the JSON array splitter. */
+/** Fuzzes the checks that run before input is parsed or encoded. */
 import test from 'ava';
 import fc from 'fast-check';
 import { boundedEncodeOf, type Codec } from '../../../lib/core/base/codec.ts';
@@ -6,27 +6,15 @@ import { string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { findExceededLimit } from '../../../lib/core/base/json-limits.ts';
 import { structured } from '../../../lib/embedding/adapters/structured.ts';
-import { JsonArraySplitter } from '../../../lib/terminal/input/json-array.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const runs = { numRuns: 500 };
 const punctuation = fc.string({ unit: fc.constantFrom(...'[]{}",:\\u\n\x01é😀'), maxLength: 30 });
 const values = fc.oneof(fc.jsonValue(), fc.dictionary(punctuation, fc.array(punctuation)));
-const chunkSizes = fc.integer({ min: 1, max: 40 });
 
 function depthOf(value: unknown): number {
   if (typeof value !== 'object' || value === null) return 0;
   return 1 + Math.max(0, ...Object.values(value).map(depthOf));
-}
-
-function split(text: string, chunkSize: number): { elements: string[]; isClosed: boolean } {
-  const splitter = new JsonArraySplitter();
-  const bytes = Buffer.from(text);
-  const elements: string[] = [];
-  for (let start = 0; start < bytes.length && splitter.rest === null; start += chunkSize) {
-    elements.push(...splitter.push(bytes.subarray(start, start + chunkSize)).map(String));
-  }
-  return { elements, isClosed: splitter.rest !== null };
 }
 
 test('the depth of JSON is measured exactly, and its size is never overestimated', (t) => {
@@ -38,35 +26,6 @@ test('the depth of JSON is measured exactly, and its size is never overestimated
         findExceededLimit(input, { depthMax, bytesMax }) === null &&
         findExceededLimit(input, { depthMax: depthMax - 1 }) === 'depth' &&
         findExceededLimit(input, { bytesMax: 1 }) === 'size',
-    );
-  });
-  t.notThrows(() => fc.assert(property, runs));
-});
-
-test('an array is split into its elements, and a truncated array stays open', (t) => {
-  const arrays = fc.array(values, { minLength: 1 });
-  const property = fc.property(
-    arrays,
-    fc.nat(2),
-    chunkSizes,
-    fc.nat(),
-    (array, indent, size, cut) => {
-      const text = JSON.stringify(array, null, indent);
-      const { elements, isClosed } = split(text, size);
-      const isSame =
-        JSON.stringify(elements.map((element) => JSON.parse(element))) === JSON.stringify(array);
-      return isClosed && isSame && !split(text.slice(0, cut % text.length), size).isClosed;
-    },
-  );
-  t.notThrows(() => fc.assert(property, runs));
-});
-
-test('splitting invalid JSON drops no text and does not depend on the chunk size', (t) => {
-  const property = fc.property(punctuation, chunkSizes, (text, size) => {
-    const result = split(`[${text}`, size);
-    return (
-      text.startsWith(result.elements.join()) &&
-      JSON.stringify(result) === JSON.stringify(split(`[${text}`, 1000))
     );
   });
   t.notThrows(() => fc.assert(property, runs));

@@ -34,10 +34,9 @@ function fileWith(t: ExecutionContext, content: string | Buffer): string {
   return file;
 }
 
-test('a baseline of format 1 is read and replaced in each encoding that a shell writes', async (t) => {
+test('a baseline of format 1 is read and replaced with a byte order mark and CRLF', async (t) => {
   const marked = `\ufeff${text.replaceAll('\n', '\r\n')}`;
-  const utf16 = () => Buffer.from(marked, 'utf16le');
-  for (const content of [text, marked, utf16(), utf16().swap16()]) {
+  for (const content of [text, marked]) {
     const file = fileWith(t, content);
     t.deepEqual((await readBaseline(file)).metrics, sample.metrics);
     saveBaseline(file, { ...sample, settings: { clients: 1 } });

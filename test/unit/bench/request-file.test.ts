@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { gzipSync, zstdCompressSync } from 'node:zlib';
+import { gzipSync } from 'node:zlib';
 import test from 'ava';
 import fc from 'fast-check';
 import {
@@ -23,7 +23,8 @@ const { signal } = new AbortController();
 
 let fileCount = 0;
 function save(content: string | Uint8Array): string {
-  const file = join(folder, `${++fileCount}.csv`);
+  const isGzip = content[0] === 0x1f;
+  const file = join(folder, `${++fileCount}.csv${isGzip ? '.gz' : ''}`);
   fs.writeFileSync(file, content);
   return file;
 }
@@ -90,9 +91,8 @@ test('only the keys whose first request is a read are loaded, with their first s
 const TWITTER = '10,a,1,0,9,gets,0\n10,b,1,2048,9,cas,60\n11,c,1,,9,delete,0\n13,a,1,7,9,get,0\n';
 const variants: Record<string, readonly [content: string | Uint8Array, columns?: string]> = {
   gzip: [gzipSync(CLEAN)],
-  'two zstd frames': [Buffer.concat([zstdCompressSync(HEADER), zstdCompressSync(ROWS)])],
-  'UTF-16, tabs and CRLF': [
-    Buffer.from(`\ufeff${CLEAN.replaceAll(',', '\t').replaceAll('\n', '\r\n')}`, 'utf16le'),
+  'a byte order mark, tabs and CRLF': [
+    `\ufeff${CLEAN.replaceAll(',', '\t').replaceAll('\n', '\r\n')}`,
   ],
   'a sep= line and semicolons': [`sep=;\n${CLEAN.replaceAll(',', ';')}`],
   'titles and empty rows': [`Requests, March\n,,,\n\n${HEADER}\n${ROWS},,,\n`],
@@ -364,9 +364,7 @@ test('a request file with a crowded second and long lines is read in a small hea
     (_, index) =>
       `${index + 1},get,a-rather-long-key-${index},${'x'.repeat(60_000)}\n${`${index + 1},get,a,\n`.repeat(9)}`,
   );
-  const path = save(
-    zstdCompressSync(`time,op,key,note\n${'0,get,a,\n'.repeat(600_000)}${long.join('')}`),
-  );
+  const path = save(gzipSync(`time,op,key,note\n${'0,get,a,\n'.repeat(600_000)}${long.join('')}`));
   const source = new URL(
     '../../../lib/benchmarking/engine/plan/requests/request-file.ts',
     import.meta.url,

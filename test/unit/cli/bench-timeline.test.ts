@@ -197,11 +197,11 @@ test('the fault timeline finishes without waiting for a repair that is still run
   t.is(player.reports[0]!.finishedSeconds, 0);
 });
 
-test('a timeline file can have comments, any order, UTF-16 and CRLF', async (t) => {
+test('a timeline file can have comments, any order, a byte order mark and CRLF', async (t) => {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-timeline-'));
   t.teardown(() => fs.rmSync(directory, { recursive: true }));
   const timeline = path.join(directory, 'faults.txt');
-  fs.writeFileSync(timeline, '\ufeff# Faults\r\n1m\theal # again\r\n\r\n500ms kill b', 'utf16le');
+  fs.writeFileSync(timeline, '\ufeff# Faults\r\n1m\theal # again\r\n\r\n500ms kill b');
   const events = (await readTimeline({ timeline, at: ['0.5 restart b'] }))!;
   t.deepEqual(
     events.map(({ atSeconds, command }) => `${atSeconds} ${command}`),

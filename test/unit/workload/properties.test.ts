@@ -89,13 +89,6 @@ test('property file: an error reports the file and line', (t) => {
   t.throws(() => parseProperties('a=1\\\n2\nb=\\u12', 'w.txt'), { message: /^w\.txt:3: / });
 });
 
-test('property file: invalid UTF-8 is allowed only in comments', (t) => {
-  t.deepEqual([...parseProperties('# \ufffd\na=1', 'w')], [['a', '1']]);
-  t.throws(() => parseProperties('a=1\nb=\ufffd', 'w.txt'), {
-    message: /^w\.txt:2: the line is not valid UTF-8/,
-  });
-});
-
 test('property file: a value that continues over 200,000 lines is parsed [slow]', (t) => {
   const parts = Array.from({ length: 200_000 }, () => 'x'.repeat(4));
   const [[, value] = []] = parseProperties(`a=${parts.join('\\\n  ')}`, 'w');

@@ -174,7 +174,6 @@ const NUMBER_PROBLEMS = {
 function keyProblemOf(key: string): string | null {
   const { keyBytesMax } = defaultLimits;
   if (key === '') return 'is empty';
-  if (key.includes('\ufffd')) return 'is not valid UTF-8. Save the file as UTF-8';
   if (Buffer.byteLength(key) > keyBytesMax)
     return `is longer than the limit of ${keyBytesMax} bytes`;
   return isAbbreviated(key) ? NUMBER_PROBLEMS.rounded : null;

@@ -29,11 +29,6 @@ export function parseProperties(text: string, source: string): Map<string, strin
     const keyEnd = findKeyEnd(content);
     const valueStart = /^[ \t\f]*[=:]?[ \t\f]*/.exec(content.slice(keyEnd))![0].length + keyEnd;
     const where = `${source}:${line}`;
-    if (content.includes('\ufffd')) {
-      throw new RingletError('RINGLET_OPTION_INVALID', `${where}: the line is not valid UTF-8`, {
-        advice: 'Save the workload file as UTF-8.',
-      });
-    }
     const key = decodeEscapes(content.slice(0, keyEnd), where);
     if (key === '') {
       throw new RingletError('RINGLET_OPTION_INVALID', `${where}: the property has no name`, {

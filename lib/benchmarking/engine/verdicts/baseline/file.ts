@@ -9,7 +9,6 @@ import { isInteger, isNumber } from '../../../../core/base/check.ts';
 import { checkJsonLimits } from '../../../../core/base/json-limits.ts';
 import { quote } from '../../../../core/errors.ts';
 import { asInput, InputError } from '../../../../terminal/exit.ts';
-import { kindOf } from '../../../../terminal/input/file-kind.ts';
 import { readText } from '../../../../terminal/input/text-input.ts';
 import { checkOutputFile, writeOutputFile } from '../../../../terminal/output-file.ts';
 import {
@@ -93,9 +92,7 @@ export function saveBaseline(file: string, result: object): void {
 }
 
 function holdsResult(file: string): boolean {
-  const bytes = fs.readFileSync(file);
-  const kind = kindOf(bytes, file);
-  return kind.type === 'text' && isResult(jsonOf(new TextDecoder(kind.encoding).decode(bytes)));
+  return isResult(jsonOf(new TextDecoder().decode(fs.readFileSync(file))));
 }
 
 function parse(text: string): Omit<Baseline, 'file'> {
