@@ -371,10 +371,8 @@ space for it next to the existing data. That data is then moved to
 <dir>/before-restore-TIME, and other files stay where they are. If the command
 is interrupted, run it again.
 
---at takes a date and time with a time zone, the name of a timestamped backup,
-a Unix time, or a duration followed by "ago". The time zone is Z or UTC, an
-offset such as +01:00, a name such as Europe/Berlin or CET, or "local" for that
-of this machine.
+--at takes an ISO 8601 time with Z or a UTC offset, the name of a timestamped
+backup, or a duration followed by "ago".
 
 Examples:
   Restore the newest intact backup:
@@ -382,7 +380,7 @@ Examples:
   List the backups:
     ringlet restore ./backups --list
   Return to the last backup before a mistake:
-    ringlet restore ./backups ./data --at "2026-03-01 14:30 local"
+    ringlet restore ./backups ./data --at "2026-03-01 14:30+01:00"
     ringlet restore ./backups ./data --at "90m ago"
 
 ${exitStatuses({ 0: 'a backup was restored', 1: 'no backup is intact, or the restore failed' })}`,

@@ -215,6 +215,14 @@ const times: readonly (readonly [
     [0, 2000],
   ],
   [
+    [
+      'Sat, 28 Feb 2026 23:59:59 GMT',
+      'March 1st, 2026 12:00:01 am',
+      'Sun Mar  1 00:00:02 UTC 2026',
+    ],
+    [0, 2000, 3000],
+  ],
+  [
     ['9:59:59', '10:00:01'],
     [0, 2000],
   ],
@@ -300,7 +308,10 @@ const faults: readonly (readonly [
   [timed(['2026-03-01T14:30+01:00']), /\+01:00" lacks hours, minutes or seconds/],
   [timed(['30:05.2']), /"30:05.2" lacks hours/],
   [timed(['01/02/2026 23:59:59', '02/02/2026 00:00:01']), /Line 3 .* either the day or the month/],
-  [timed(['2026-02-30 10:00:00']), /That date does not exist/],
+  [timed(['2026-02-30 10:00:00']), /is not a valid date/],
+  [timed(['2026-03-01 13:00:00 PM']), /is not a valid date/],
+  [timed(['01-Mar-26 10:00:00']), /is not a valid date/],
+  [timed(['2026-03-01 10:00:00 BST']), /is not a valid date.* with an offset/],
   [CLEAN, /"lbn" in --columns must be NAME=VALUE/, 'lbn'],
   [CLEAN, /must be s, ms, us or ns/, 'unit=h'],
   [CLEAN, /column numbers start at 1/, 'key=0'],

@@ -9,8 +9,7 @@ test('command-line options, SLOs, timelines and the REPL parse durations identic
   for (const text of [
     '90s',
     '90 s',
-    '90 seconds',
-    '1.5 min',
+    '90S',
     '1.5m',
     '1m30s',
     '1m 30s',
@@ -35,7 +34,20 @@ test('a duration without a unit uses the default unit of its option', (t) => {
 });
 
 test('malformed and out-of-range durations are rejected', (t) => {
-  for (const text of ['', ' ', 's', '-1', '-1s', '1m30', '1m30m', '30s1m', '1M', '1,5s', '1sx']) {
+  for (const text of [
+    '',
+    ' ',
+    's',
+    '-1',
+    '-1s',
+    '1m30',
+    '1m30m',
+    '30s1m',
+    '1M',
+    '1,5s',
+    '1sx',
+    '1 min',
+  ]) {
     t.is(parseDurationMs(text, 's'), Number.NaN, text);
   }
   for (const text of ['999ms', '1m1ms', 'Infinity']) {

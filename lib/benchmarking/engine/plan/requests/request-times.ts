@@ -6,12 +6,8 @@
  * same offset.
  */
 import { normalizeName } from '../../../../terminal/input/csv-table.ts';
-import {
-  type DecimalMark,
-  isAbbreviated,
-  splitDecimal,
-} from '../../../../terminal/input/decimals.ts';
-import { readDateTime } from '../../../../terminal/point-in-time.ts';
+import { readDateTime } from '../../../../terminal/input/date-time.ts';
+import { type DecimalMark, isAbbreviated, splitDecimal } from '../../../../terminal/input/decimals.ts';
 
 /** A time, or the reason why a text is not one, worded to follow `the time "x"`. */
 type Reading = readonly [seconds: number, nanoseconds: number] | string;
@@ -145,19 +141,19 @@ export class RequestTimes {
   /** Returns the milliseconds since the first minute, or the reason why the date is invalid. */
   private readMinute(text: string): number | string {
     const offsets = new Set<number>();
-    let reason = '';
     this.orders = this.orders.filter((order) => {
       const timeMs = readDateTime(text.replace(DAY_AND_MONTH, order.format));
-      if (typeof timeMs === 'string') reason = timeMs;
-      else {
-        order.firstMs ??= timeMs;
-        offsets.add(timeMs - order.firstMs);
-      }
-      return typeof timeMs !== 'string';
+      if (timeMs === null) return false;
+      order.firstMs ??= timeMs;
+      offsets.add(timeMs - order.firstMs);
+      return true;
     });
     if (offsets.size > 1)
       return `is ambiguous, because either the day or the month may come first. ${ISO_ADVICE}`;
-    return [...offsets][0] ?? `is not a valid date. ${`${reason} ${ISO_ADVICE}`.trim()}`;
+    return (
+      [...offsets][0] ??
+      `is not a valid date. ${ISO_ADVICE}, in UTC or with an offset such as +01:00`
+    );
   }
 }
 
