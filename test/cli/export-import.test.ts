@@ -42,7 +42,7 @@ test('export writes a data directory to JSON Lines, and import reads them from s
   if (process.platform !== 'win32') t.is(fs.statSync(file!).mode & 0o777, 0o600);
   const text = fs.readFileSync(file!, 'utf8');
   t.is(text, '{"bucket":"notes","key":"n","text":"milk\\u2028 of notes"}\n');
-  await t.throwsAsync(exportDirectory(from!, `${file}.gz`, {}, createSession()), {
+  await t.throwsAsync(exportDirectory(from!, `${file}.gz`, { bucket: [] }, createSession()), {
     message: /cannot end in \.gz/,
   });
   const misspelt = createSession();

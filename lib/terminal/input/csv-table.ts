@@ -3,7 +3,7 @@
  * the table, and a function of the caller recognizes the table's first line and its separator.
  */
 import { InputError } from '../exit.ts';
-import { type CsvItem, CsvParser, splitFields } from './csv.ts';
+import { type CsvItem, parseCsv, splitFields } from './csv.ts';
 import { openText, type TextFormat } from './text-input.ts';
 
 export interface CsvLayout {
@@ -44,7 +44,7 @@ const HEADER_BREAKS_MAX = 10;
 const HEADER_LENGTH_MAX = 10_000;
 
 /** Larger batches would delay the requests of a benchmark that reads the file while it runs. */
-const BATCH_LINES_MAX = 500;
+const BATCH_COUNT_MAX = 500;
 
 /**
  * Yields the records of a file in batches. The callers read a file twice, so a pipe is rejected.
@@ -57,40 +57,61 @@ export async function* readTable<Layout extends CsvLayout>(
   explain: (lines: readonly TextLine[]) => string,
 ): AsyncGenerator<CsvBatch<Layout>> {
   const input = await openText(file, FORM);
-  const above: TextLine[] = [];
-  let columns = null as Layout | null;
-  let parser = null as CsvParser | null;
-  let line = 0;
-  const parse = (text: string): CsvItem[] => {
-    if (parser !== null) return parser.push(text);
-    line += 1;
-    if (text.trim() === '') return [];
-    columns = find(text, above) ?? findMultilineHeader(text, above, find);
-    if (columns === null) {
-      if (above.push({ line, text }) === HEADER_LINES_MAX) throw new InputError(explain(above));
-      return [];
-    }
-    const { names, separator, startsWithRecord } = columns;
-    parser = new CsvParser(names.length, separator, startsWithRecord ? line : line + 1);
-    return startsWithRecord ? parser.push(text) : [];
-  };
   try {
     if (input.size === null) {
       throw new InputError(
         `${file} is a pipe, but the input must be read twice. Save it to a file first.`,
       );
     }
-    for await (const lines of input.texts()) {
-      for (let start = 0; start < lines.length; start += BATCH_LINES_MAX) {
-        const items = lines.slice(start, start + BATCH_LINES_MAX).flatMap(parse);
-        if (columns !== null) yield { columns, items };
-      }
-    }
-    if (columns === null) throw new InputError(explain(above));
-    yield { columns, items: parser!.end() };
+    const batches = input.texts();
+    const { columns, firstLine, rest } = await findTable(batches, find, explain);
+    const table = {
+      file,
+      separator: columns.separator,
+      columnCount: columns.names.length,
+      firstLine,
+    };
+    const items: CsvItem[] = [];
+    for await (const item of parseCsv(joinLines(rest, batches), table))
+      if (items.push(item) === BATCH_COUNT_MAX) yield { columns, items: items.splice(0) };
+    yield { columns, items };
   } finally {
     input.close();
   }
+}
+
+/** Reads up to the first record of the table, and returns the rest of its batch from there on. */
+async function findTable<Layout extends CsvLayout>(
+  batches: AsyncGenerator<string[]>,
+  find: FindLayout<Layout>,
+  explain: (lines: readonly TextLine[]) => string,
+): Promise<{ columns: Layout; firstLine: number; rest: string[] }> {
+  const above: TextLine[] = [];
+  let line = 0;
+  for (let batch = await batches.next(); !batch.done; batch = await batches.next()) {
+    for (const [index, text] of batch.value.entries()) {
+      line += 1;
+      if (text.trim() === '') continue;
+      const columns = find(text, above) ?? findMultilineHeader(text, above, find);
+      if (columns !== null) {
+        const headerCount = columns.startsWithRecord ? 0 : 1;
+        const rest = batch.value.slice(index + headerCount);
+        return { columns, firstLine: line + headerCount, rest };
+      }
+      if (above.push({ line, text }) === HEADER_LINES_MAX) throw new InputError(explain(above));
+    }
+  }
+  throw new InputError(explain(above));
+}
+
+/** Yields lines in pieces, each of which the parser handles without a pause. */
+async function* joinLines(first: string[], later: AsyncIterable<string[]>): AsyncGenerator<string> {
+  function* piecesOf(lines: string[]): Generator<string> {
+    for (let start = 0; start < lines.length; start += BATCH_COUNT_MAX)
+      yield `${lines.slice(start, start + BATCH_COUNT_MAX).join('\n')}\n`;
+  }
+  yield* piecesOf(first);
+  for await (const lines of later) yield* piecesOf(lines);
 }
 
 /**
@@ -113,8 +134,7 @@ function findMultilineHeader<Layout>(
 
 /** Splits a line that may be a header. A line with unbalanced quotes has no fields. */
 export function fieldsOf(line: string, separator: string): string[] {
-  const fields = splitFields(line.slice(0, HEADER_LENGTH_MAX), separator);
-  return typeof fields === 'string' ? [] : fields;
+  return splitFields(line.slice(0, HEADER_LENGTH_MAX), separator);
 }
 
 /** Normalizes a column name to ignore case, spaces and punctuation. */
