@@ -2,7 +2,6 @@
  * `ringlet start`: opens a cluster and runs the REPL. Commands can also come from a pipe or a file,
  * one per line. With `--json`, their results are printed together at the end.
  */
-import { fstatSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { listingQuorum } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
@@ -18,7 +17,6 @@ import {
   serverOptionsOf,
 } from '../local-cluster/servers/open-servers.ts';
 import type { ExitStatus } from '../terminal/exit.ts';
-import { openScript } from '../terminal/input/script.ts';
 import { remarkOnLastRun } from '../terminal/last-run.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
@@ -42,10 +40,6 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
     const main = fileURLToPath(new URL('./main.ts', import.meta.url));
     return startInBackground(main, given, terminal);
   }
-  // If stdin is a file, it is checked before the cluster opens. A pipe is read only afterwards,
-  // because the process that writes to it may be waiting for the cluster to open.
-  const isFile = process.stdin.isTTY !== true && fstatSync(process.stdin.fd).isFile();
-  const script = isFile ? await openScript() : null;
   // The data directory is opened in shared mode, so that the REPL and an application can use it at
   // the same time.
   const options = {
@@ -98,7 +92,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
       output.say('Type `help` to list the commands, or `quit` to exit.');
     }
     // Without `await`, the servers and the web UI would close before the session ends.
-    return await runSession(target, script, terminal);
+    return await runSession(target, null, terminal);
   });
 }
 

@@ -42,10 +42,9 @@ async function* readCommands(input: TextInput): AsyncGenerator<ScriptLine> {
     for (const line of lines) {
       number += 1;
       const text = textOf(line).trim();
-      const problem = textProblemOf(line);
-      // An invalid comment is reported too, because commands may follow a carriage return in it.
-      if (problem === null && (text === '' || text.startsWith('#'))) continue;
+      if (text === '' || text.startsWith('#')) continue;
       commandCount += 1;
+      const problem = textProblemOf(line);
       yield { text, problem: problem === null ? null : `Line ${number} ${problem}.` };
     }
   }

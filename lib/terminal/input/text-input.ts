@@ -1,6 +1,6 @@
 /**
  * Reads the text files and pipes that users pass to commands, as a stream of lines. The input is
- * UTF-8 with LF or CRLF line endings. A file whose name ends in `.gz` is decompressed.
+ * UTF-8, and LF, CRLF or CR ends a line. A file whose name ends in `.gz` is decompressed.
  *
  * Lines are split before they are decoded, so that an error can name an invalid line, and an import can
  * skip it. `node:readline` would also split at U+2028, which JSON strings may contain.
@@ -21,7 +21,7 @@ export interface TextFormat {
   readonly what: string;
   /** The advice for a file of the wrong type, as a sentence such as `Save it as CSV.` */
   readonly advice: string;
-  /** The maximum length of a line in bytes, including its line ending. */
+  /** The maximum length of a line in bytes. */
   readonly lineBytesMax: number;
 }
 
@@ -31,13 +31,13 @@ export interface TextInput {
   /** The number of bytes read so far, before any decompression. */
   readonly bytesRead: number;
   /**
-   * The lines with their line endings, in batches. They can be iterated only once, and
+   * The lines without their line endings, in batches. They can be iterated only once, and
    * {@link textOf} converts a line to a string.
    * @throws {InputError} if the file cannot be read, is truncated, or has a line that is too long
    */
   readonly lines: AsyncIterable<readonly Buffer[]>;
   /**
-   * Reads {@link lines} as strings without their line endings.
+   * Reads {@link lines} as strings.
    * @throws {InputError} also if a line is not valid text
    */
   texts(): AsyncGenerator<string[]>;
@@ -101,9 +101,9 @@ export async function readText(file: string, form: TextFormat, bytesMax: number)
   }
 }
 
-/** Converts a line to a string without its line ending. Check it with {@link textProblemOf}. */
+/** Converts a line to a string. Check it with {@link textProblemOf}. */
 export function textOf(line: Buffer): string {
-  const text = line.toString('utf8', 0, contentLengthOf(line));
+  const text = line.toString();
   // A file that was concatenated from several files can have a byte order mark at the start of any
   // line.
   return text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text;
@@ -115,16 +115,8 @@ export function textOf(line: Buffer): string {
  */
 export function textProblemOf(line: Buffer): string | null {
   // UTF-16 without a byte order mark is valid UTF-8, but has NUL bytes.
-  if (!isUtf8(line) || line.includes(0))
-    return 'is not valid UTF-8 text. Decompress the file if necessary, and save it as UTF-8';
-  const index = line.indexOf(CR);
-  return index >= 0 && index < contentLengthOf(line)
-    ? 'contains a carriage return without a line feed. Save the file with LF or CRLF line endings'
-    : null;
-}
-
-function contentLengthOf(line: Buffer): number {
-  return line.findLastIndex((byte) => byte !== LF && byte !== CR) + 1;
+  if (isUtf8(line) && !line.includes(0)) return null;
+  return 'is not valid UTF-8 text. Decompress the file if necessary, and save it as UTF-8';
 }
 
 async function openFile(file: string, what: string): Promise<FileHandle> {
@@ -166,11 +158,14 @@ async function* splitLines(
   let lineCount = 0;
   let pieces: Buffer[] = [];
   let length = 0;
+  let previous = 0;
   for await (const chunk of chunks) {
     const lines: Buffer[] = [];
     let start = 0;
-    for (let end = chunk.indexOf(LF); end >= 0; end = chunk.indexOf(LF, start)) {
-      const line = chunk.subarray(start, end + 1);
+    for (let end = 0; end < chunk.length; previous = chunk[end++]!) {
+      if (chunk[end] === LF && previous === CR) start = end + 1;
+      if (start > end || (chunk[end] !== LF && chunk[end] !== CR)) continue;
+      const line = chunk.subarray(start, end);
       lines.push(pieces.length === 0 ? line : Buffer.concat([...pieces, line]));
       [pieces, length, start] = [[], 0, end + 1];
     }
@@ -179,7 +174,7 @@ async function* splitLines(
     length += chunk.length - start;
     if (length > lineBytesMax) {
       throw new InputError(
-        `Line ${lineCount + 1} of ${name} is longer than the limit of ${megabytes(lineBytesMax)}. Check that the file has LF or CRLF line endings. ${advice}`,
+        `Line ${lineCount + 1} of ${name} is longer than the limit of ${megabytes(lineBytesMax)}. ${advice}`,
       );
     }
     if (lines.length > 0) yield lines;

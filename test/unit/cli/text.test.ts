@@ -47,13 +47,14 @@ async function readLines(file: string): Promise<(string | null)[]> {
 const read = (content: string | Uint8Array, name?: string) =>
   withFile(Buffer.from(content), (file) => readText(file, form, 2 ** 20), name);
 
-test('the text reader returns the same lines with CRLF, byte order marks and gzip', async (t) => {
+test('the text reader returns the same lines with any line ending, byte order marks and gzip', async (t) => {
   // The first chunk ends within a character or within a line ending.
   for (const length of [5000, 5001, 2 ** 18 - 1]) {
     const lines = ['a'.repeat(length), '🛒'.repeat(80_000), '', 'b\u2028c'];
     for (const text of [
       lines.join('\n'),
       lines.join('\r\n'),
+      lines.join('\r'),
       `\ufeff${lines.join('\n\ufeff')}\n`,
     ]) {
       t.deepEqual(await withFile(Buffer.from(text), readLines), lines);
@@ -64,8 +65,8 @@ test('the text reader returns the same lines with CRLF, byte order marks and gzi
 });
 
 test('the text reader flags only the invalid lines', async (t) => {
-  const bytes = Buffer.from('a\ncafé\nb\0\nc\rd\ne\r\r\n', 'latin1');
-  t.deepEqual(await withFile(bytes, readLines), ['a', null, null, null, 'e']);
+  const bytes = Buffer.from('a\ncafé\nb\0\nc\n', 'latin1');
+  t.deepEqual(await withFile(bytes, readLines), ['a', null, null, 'c']);
 });
 
 const others: Readonly<Record<string, readonly [content: Uint8Array, message: RegExp]>> = {
@@ -74,7 +75,6 @@ const others: Readonly<Record<string, readonly [content: Uint8Array, message: Re
   'UTF-16 without a byte order mark': [Buffer.from('a\n', 'utf16le'), /save it as UTF-8/],
   'gzip under another name': [gzipSync('a\n'), /Decompress the file/],
   zstd: [zstdCompressSync('a\n'), /Decompress the file/],
-  'carriage returns as line endings': [Buffer.from('a\rb\r'), /with LF or CRLF/],
 };
 
 for (const [title, [content, message]] of Object.entries(others)) {
