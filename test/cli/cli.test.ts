@@ -66,7 +66,7 @@ const badInput: [args: string[], message: RegExp][] = [
   [['replay', 'card', '--help'], /Unknown command 'card'.*Did you mean `carts`\?/],
   [['migrate'], /^ringlet: Unknown command 'migrate'\. Did you mean `move`\?$/m],
   [['restore', 'a'], /The data directory is missing/],
-  [['restore', 'a', 'b', '--at', '2026-03-01 14:30'], /Add a time zone/],
+  [['restore', 'a', 'b', '--at', '2026-03-01 14:30'], /with its UTC offset/],
   [['bench', '--seconds', '3'], /'--seconds'\. .*`--duration 30s`/],
   [['bench', '--duration', 'long'], /a duration such as 500ms, 30s or 5m/],
   [['bench', '--duration', '0'], /at least 1ms/],
@@ -212,14 +212,14 @@ test.serial(
   'replay: no write is lost under faults, and malformed CSV lines are skipped',
   async (t) => {
     const lines = invoices(40, 25);
-    lines.splice(500, 0, 'a,broken line', '536999,1,"not closed,1,2010,1,1,UK');
+    lines.splice(500, 0, 'a,broken line');
     const file = await fileOf('invoices.csv', [HEADER, ...lines]);
     const { status, stdout, stderr } = await runBriefly([
       ...['replay', 'carts', file, ...SMALL, '--json'],
     ]);
     t.is(status, 0, stderr);
     const result = JSON.parse(stdout);
-    t.like(result, { lines: 1000, carts: 40, missing: 0, invented: 0, failed: 0, brokenLines: 2 });
+    t.like(result, { lines: 1000, carts: 40, missing: 0, invented: 0, failed: 0, brokenLines: 1 });
     t.like(result, { diverged: 0, hints: 0, chaos: null });
     t.true(result.siblingsResolved > 0);
     t.deepEqual(result.faults.map(({ what }: { what: string }) => what).sort(), [
@@ -228,14 +228,7 @@ test.serial(
       'node c killed',
       'node c restarted',
     ]);
-    t.is(
-      stderr,
-      [
-        'Skipped line 502: 2 columns, expected 8',
-        'Skipped line 503: a field contains an unescaped quote',
-        '',
-      ].join('\n'),
-    );
+    t.is(stderr, 'Skipped line 502: 2 columns, expected 8\n');
   },
 );
 

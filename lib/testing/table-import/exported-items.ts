@@ -103,7 +103,7 @@ function writeIn(text: string): Write | string {
       return `looks like ${format} instead of JSON. Convert the file to DynamoDB JSON, with a line such as {"Item":{"id":{"S":"ann"}}} for each item`;
     return text.trim() === '{'
       ? "starts a multi-line JSON document. To convert the output of a Scan to one item per line, use `jq -c '.Items[]'`"
-      : 'is not valid JSON. Put each item on a line of its own';
+      : 'is not valid JSON. Put each item on a line of its own, such as {"Item":{"id":{"S":"a"}}}';
   }
   const { Item: item, Keys: keys, NewImage: image, ...rest } = Object(line) as Partial<Line>;
   // A line is treated as a bare item only if it has none of the fields `Item`, `NewImage` and
