@@ -213,7 +213,7 @@ test('import accepts lines with bare items, without the Item wrapper', async (t)
     'Imported 4 items into the table teas.',
   ]);
   t.deepEqual((await readTables(tables)).teas!.items, [...items, odd]);
-  fs.writeFileSync(file, JSON.stringify({ Items: items }, null, 2));
+  fs.writeFileSync(file, gzipSync(JSON.stringify({ Items: items }, null, 2)));
   await t.throwsAsync(importFile(tables, file, given), { message: /^Line 1 of .*jq -c '\.Items/ });
 });
 
@@ -324,11 +324,7 @@ test('import rejects missing options and corrupt exports before it creates the d
       /manifest-files\.json lists 3 items, but the export's summary reports 5/,
     ],
     [alone, { keys: ['id'] }, /Cannot read the export: .*AWSDynamoDB\/data\/0\.json\.gz/],
-    [
-      binaryIon,
-      { table: 'teas' },
-      /is a DynamoDB export in the ION format\. Export the table again/,
-    ],
+    [binaryIon, { table: 'teas' }, /not valid UTF-8.* in the DYNAMODB_JSON format\.$/],
     [
       nothing,
       { table: 'teas', keys: ['id'] },

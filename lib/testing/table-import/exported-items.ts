@@ -90,7 +90,8 @@ export function contentOf(bytes: Buffer): Write | string {
     bytes.length > FORM.lineBytesMax ? 'size' : findExceededLimit(bytes, JSON_LIMITS);
   if (exceeded === 'depth') return 'is nested more deeply than DynamoDB allows';
   if (exceeded !== null) return 'is larger than DynamoDB allows';
-  return textProblemOf(bytes) ?? writeIn(textOf(bytes));
+  const problem = textProblemOf(bytes);
+  return problem === null ? writeIn(textOf(bytes)) : `${problem}. ${FORM.advice}`;
 }
 
 function writeIn(text: string): Write | string {
