@@ -720,6 +720,19 @@ export const storeMutants: readonly Mutant[] = [
     test: { file: 'test/threads/files/migration.test.ts', title: 'user-defined tables' },
   },
   {
+    id: 'migration-blocks-thread',
+    bug: 'a migration blocks the event loop of the application',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/host/node-supervisor.ts',
+        replace: 'isThreadIdle && !isMigration',
+        by: 'isThreadIdle',
+      },
+    ],
+    test: { file: 'test/threads/files/migration.test.ts', title: 'event loop' },
+  },
+  {
     id: 'quick-close-skips-fsync',
     bug: 'a quick close records a clean shutdown without an fsync of the log',
     checkers: ['test'],
