@@ -1,16 +1,21 @@
 /** Builds the plan of a benchmark from its options: the workload, the sides, the load and the timeline. */
 import { basename, isAbsolute } from 'node:path';
-import { MAJORITY, quorumSize } from '../../core/base/quorum-size.ts';
-import type { Replication } from '../../index.ts';
-import { InputError } from '../../terminal/exit.ts';
-import { type Output, round } from '../../terminal/output.ts';
-import { type BenchArguments, type ComparedSetting, checkArguments } from './arguments.ts';
-import { sideArguments, varies } from './comparison/compared-settings.ts';
-import { benchDefaults } from './defaults.ts';
-import { loadWorkloadModules, type WorkloadModule } from './module/load.ts';
-import { curveOf, type Requests, workloadOf } from './requests/replay.ts';
-import type { Arrivals } from './run/arrivals.ts';
-import type { LoadCurve } from './run/load-curve.ts';
+import { MAJORITY, quorumSize } from '../../../core/base/quorum-size.ts';
+import type { Replication } from '../../../index.ts';
+import { InputError } from '../../../terminal/exit.ts';
+import { type Output, round } from '../../../terminal/output.ts';
+import type { Arrivals } from '../options/arguments.ts';
+import { type BenchArguments, type ComparedSetting, checkArguments } from '../options/arguments.ts';
+import { sideArguments, varies } from '../options/compared-settings.ts';
+import { benchDefaults } from '../options/defaults.ts';
+import { ALL_ZONES, NO_LOCATION } from '../options/locations.ts';
+import { type Objective, resolveObjectives } from '../options/objective.ts';
+import { simulationModel } from '../options/simulation-model.ts';
+import { parseTargets, type TargetAddress } from './addresses.ts';
+import { defaultDurationOf, readTimeline, type TimelineEvent } from './events.ts';
+import type { LoadCurve } from './load-curve.ts';
+import { loadOf } from './rate-events.ts';
+import { curveOf, type Requests, workloadOf } from './requests/requests.ts';
 import { replayLengthOf, runLengthOf } from './run-length.ts';
 import { type GivenProperties, readProperties } from './ycsb/property-files.ts';
 import {
