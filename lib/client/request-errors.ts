@@ -4,6 +4,7 @@
  *
  * Invariant: an error is definite only if the operation was not applied and never will be.
  */
+
 import {
   INDEXED_END,
   INTENT_PREFIX,
@@ -18,7 +19,7 @@ import { zoneShares } from '../core/config/local-quorums.ts';
 import { nodesAt } from '../core/config/location.ts';
 import { currentQuorums, type Replication } from '../core/config/replication.ts';
 import { zonesOf } from '../core/config/zones.ts';
-import { type ErrorCode, RingletError } from '../core/errors.ts';
+import { type ErrorCode, RingletError, withCaller } from '../core/errors.ts';
 import { describeKey } from '../core/protocol/describe.ts';
 import type {
   ClientGetReply,
@@ -313,3 +314,14 @@ export function putError(
 }
 
 type Problem = readonly [code: ErrorCode, problem: string, advice: string];
+
+/**
+ * Rejects with an error whose stack trace includes the application's call. V8 can add the caller's
+ * async frames only once the caller awaits this promise. That takes two microtasks, so this
+ * function waits for two before it throws.
+ */
+export async function rejected(error: unknown): Promise<never> {
+  await null;
+  await null;
+  throw withCaller(error);
+}

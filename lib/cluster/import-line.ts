@@ -1,7 +1,8 @@
 /** Validates the lines of an import against the limits of a cluster, before anything is written. */
 
 import type { BucketEnvironment } from '../client/bucket/bucket.ts';
-import { BucketFormat, mapKeyPrefix } from '../client/bucket/format.ts';
+import { BucketFormat } from '../client/bucket/format.ts';
+import { mapKeyPrefix } from '../client/key-prefixes.ts';
 import { isBytes } from '../core/base/bytes.ts';
 import { checkBoolean } from '../core/base/check.ts';
 import { createHashSeed } from '../core/base/hash.ts';

@@ -11,8 +11,8 @@
  * 3. The replicas are read from the nodes' files, because a cached page can hide a corrupt one.
  */
 
-import { bucketKeyPrefix, mapKeyPrefix } from '../client/bucket/format.ts';
 import type { Client, ClientRepair, ClientRepairResult } from '../client/client.ts';
+import { bucketKeyPrefix, mapKeyPrefix } from '../client/key-prefixes.ts';
 import { RepairQueue } from '../client/repair-queue.ts';
 import { allPartitions, type PartitionId, type RecordKey } from '../core/base/address.ts';
 import {

@@ -8,9 +8,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { checkNodeId } from '../../lib/core/config/node-options.ts';
 import { codeOf } from '../../lib/core/errors.ts';
+import type { StoreFiles } from '../store/store-files.ts';
 import { findRemoteProblem } from '../system/remote-path.ts';
 import { createPrivateDirectory, syncDirectory } from '../system/sync-files.ts';
-import type { StoreFiles } from '../transport/thread-messages.ts';
 import { companionSuffixes, pinnedWalSuffix, temporarySuffixes } from '../wal/file-names.ts';
 import { attempt, directoryError } from './directory-error.ts';
 

@@ -3,10 +3,10 @@
 import { RingletError } from '../../lib/core/errors.ts';
 import {
   type BackupHost,
-  type BackupResult,
   backUpCluster,
   type SnapshotOptions,
 } from '../backup/online/cluster-backup.ts';
+import type { BackupResult } from '../backup/writer/copy-writer.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { HostCorruption } from './host-corruption.ts';
 import type { HostDisks } from './host-disks.ts';

@@ -5,7 +5,7 @@ import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
 import { createLocalLink, type MessageLink } from '../transport/message-link.ts';
 import type { ThreadTask } from '../transport/thread-messages.ts';
-import type { ThreadRunner } from './thread-worker.ts';
+import type { ThreadRunner } from './thread-runner.ts';
 
 /**
  * Runs nodes on the thread that opened the cluster (`threads: 0`) instead of on a worker. The code

@@ -36,7 +36,8 @@ import {
   type ThreadTask,
 } from '../transport/thread-messages.ts';
 import { InlineThread } from './inline-thread.ts';
-import { type ThreadRunner, ThreadWorker } from './thread-worker.ts';
+import type { ThreadRunner } from './thread-runner.ts';
+import { ThreadWorker } from './thread-worker.ts';
 
 /** A running thread. A restart creates a new object. */
 export interface Thread {

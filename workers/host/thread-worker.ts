@@ -9,8 +9,7 @@
 
 import fs from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { Worker } from 'node:worker_threads';
-import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { type MessagePort, Worker } from 'node:worker_threads';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
@@ -18,8 +17,6 @@ import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import { threadOptions } from '../system/node-options.ts';
 import { releaseName } from '../system/release.ts';
 import { virtualHost } from '../system/virtual-host.ts';
-import type { MessageLink } from '../transport/message-link.ts';
-import type { ThreadTask, VerifierTask } from '../transport/thread-messages.ts';
 import { keepWorker, takeWorker } from './idle-workers.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -45,22 +42,7 @@ function youngGenerationMib(budgetBytes: number, threadCount: number): number {
 
 type WorkerConfig = Pick<ClusterConfig, 'limits'> & Partial<Pick<ClusterConfig, 'threads'>>;
 
-/** The executor of a thread's nodes, which is either a worker or the host's own thread. */
-export interface ThreadRunner {
-  /** Resolves when the thread has stopped normally, and rejects with the reason if it died. */
-  readonly ended: Promise<void>;
-  /** Sends the thread its startup configuration (its task). Call this once. */
-  begin(task: ThreadTask): void;
-  /**
-   * Connects a client directly and returns the client's end. It exists only if the nodes run on the
-   * host's thread.
-   */
-  readonly linkClient?: (client: ActorAddress) => MessageLink;
-  /** Terminates the thread, unless it has already stopped. Resolves when it holds no more files. */
-  end(reason: Error): Promise<void>;
-}
-
-export class ThreadWorker implements ThreadRunner {
+export class ThreadWorker {
   /** It is `null` once the worker has become idle or is being terminated. */
   private worker: Worker | null;
   readonly ended: Promise<void>;
@@ -111,8 +93,10 @@ export class ThreadWorker implements ThreadRunner {
     worker.on('error', reject).on('exit', onExit).on('message', onMessage);
   }
 
-  begin(task: ThreadTask | VerifierTask): void {
-    const ports = 'isVerifier' in task ? [task.controlPort] : [task.controlPort, task.noticePort];
+  /** Sends the thread its task, together with the ports in it. Call this once. */
+  begin<Task extends { controlPort: MessagePort; noticePort?: MessagePort }>(task: Task): void {
+    const { controlPort, noticePort } = task;
+    const ports = noticePort === undefined ? [controlPort] : [controlPort, noticePort];
     this.worker?.postMessage(task, ports);
   }
 

@@ -8,11 +8,11 @@ import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/o
 import { resumeInstallation } from '../store/salvage/installation.ts';
 import { copyStore, type StoreCopy } from '../store/store-copy.ts';
 import { isReadError } from '../store/store-errors.ts';
+import type { StoreFiles } from '../store/store-files.ts';
 import { copyReadableBlocks } from '../store/unreadable-blocks.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { copyChangingFile } from '../system/copy-file.ts';
 import { randomNumber } from '../system/random.ts';
-import type { StoreFiles } from '../transport/thread-messages.ts';
 import { runBlocking } from '../wal/disk-steps.ts';
 import { contentSuffixes, salvagedSuffix } from '../wal/file-names.ts';
 

@@ -26,18 +26,14 @@ import { findVirtualDirectory } from '../directory/virtual-directory.ts';
 import { LOG_OPTIONS } from '../host/host-history.ts';
 import { findFreeAddresses } from '../host/host-ring.ts';
 import type { HostHandle } from '../host/open-host.ts';
+import type { BackupProgress } from '../store/store-files.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import { releaseName } from '../system/release.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { AbandonReason, CallWait } from '../transport/pending-calls.ts';
-import {
-  type BackupProgress,
-  type ClientNotice,
-  type OpenNotice,
-  withPorts,
-} from '../transport/thread-messages.ts';
+import { type ClientNotice, type OpenNotice, withPorts } from '../transport/thread-messages.ts';
 import type { ForwardedMethod } from './call-validator.ts';
 import {
   HOST_CHANNEL,

@@ -2,9 +2,9 @@
 import fs from 'node:fs';
 import { readBootId } from '../system/boot-id.ts';
 import { randomNumber } from '../system/random.ts';
-import type { StoreFiles } from '../transport/thread-messages.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { openStoreFile } from './store-file.ts';
+import type { StoreFiles } from './store-files.ts';
 import { tableNames } from './tables/key-table.ts';
 
 /** The page is chosen among this many, so that a large file need not be read completely. */

@@ -9,11 +9,11 @@ import type { RingletError } from '../../lib/core/errors.ts';
 import type { MemoryImage } from '../../lib/core/store/memory-store.ts';
 import type { OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
-import type { BackupProgress, StoreFiles, StoreProgress } from '../transport/thread-messages.ts';
 import type { Disk } from '../wal/disk.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 import type { IdleOptions } from './idle-detector.ts';
+import type { BackupProgress, StoreFiles, StoreProgress } from './store-files.ts';
 
 export interface NodeStoreOptions {
   /** The path of the SQLite file. The store's other files add a suffix to it. */

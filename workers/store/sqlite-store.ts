@@ -53,7 +53,6 @@ import {
 } from '../../lib/core/store/partition-store.ts';
 import { isRemoval, REMOVAL } from '../../lib/core/store/removal-marker.ts';
 import { performance } from '../system/host-time.ts';
-import type { StoreFiles } from '../transport/thread-messages.ts';
 import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { INDEX_BYTES_PER_KEY, WriteBuffer } from '../wal/write-buffer.ts';
@@ -78,6 +77,7 @@ import {
   tryWriteSteps,
 } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
+import type { StoreFiles } from './store-files.ts';
 import type { StoreSession } from './store-session.ts';
 import type { RecordTables } from './tables/record-tables.ts';
 

@@ -20,7 +20,6 @@ import {
 } from '../../lib/core/store/opening.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { inheritOwner } from '../system/file-owner.ts';
-import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
 import { contentSuffixes, logSuffixes } from '../wal/file-names.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
@@ -36,6 +35,7 @@ import {
   writeReason,
 } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
+import type { BackupProgress, StoreFiles } from './store-files.ts';
 import { MetaWriter, readMeta } from './store-meta.ts';
 import type { StoreSession } from './store-session.ts';
 

@@ -12,13 +12,13 @@ import path from 'node:path';
 import { codeOf } from '../../lib/core/errors.ts';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { copyChangingFile } from '../system/copy-file.ts';
-import type { StoreFiles } from '../transport/thread-messages.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes, pinnedWalSuffix } from '../wal/file-names.ts';
 import { ROW_HEAD_BYTES } from '../wal/log-file.ts';
 import { holdStoreFiles } from '../wal/replication-slots.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { needsPinnedWal } from './pinned-wal.ts';
 import { readPart, type WalCheckpoint } from './sqlite-wal.ts';
+import type { StoreFiles } from './store-files.ts';
 
 /** The maximum number of attempts to copy a store that keeps changing. */
 const COPY_ATTEMPTS = 5;

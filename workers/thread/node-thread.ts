@@ -34,6 +34,7 @@ import { TurnRunner } from '../../lib/core/runtime/turn.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
 import { type BackupStatus, copyCountMax, StoreBackups } from '../backup/stores/store-backups.ts';
 import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
+import type { StoreFiles } from '../store/store-files.ts';
 import {
   clearTimeout,
   type HostTimer,
@@ -52,7 +53,6 @@ import {
   type NodeState,
   PROGRESS,
   type StopReport,
-  type StoreFiles,
   type ThreadNotice,
   type ThreadStats,
   type ThreadTask,

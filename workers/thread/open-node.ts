@@ -12,9 +12,10 @@ import type { LowFactor } from '../../lib/core/runtime/low-factors.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { isAmnesia, lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
+import type { StoreProgress } from '../store/store-files.ts';
 import { performance } from '../system/host-time.ts';
 import { ioThreads } from '../system/io-threads.ts';
-import type { NodeStart, StoreProgress, ThreadTask } from '../transport/thread-messages.ts';
+import type { NodeStart, ThreadTask } from '../transport/thread-messages.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 

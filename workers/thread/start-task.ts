@@ -5,11 +5,12 @@
  */
 
 import { forgetWarnings } from '../../lib/core/base/warn-once.ts';
+import type { VerifierTask } from '../backup/stores/verifier-messages.ts';
 import { serveVerifications } from '../backup/stores/verifier-thread.ts';
 import { setImmediate } from '../system/host-time.ts';
 import { ioThreads } from '../system/io-threads.ts';
 import { threadPool } from '../system/thread-pool.ts';
-import type { StopReport, ThreadTask, VerifierTask } from '../transport/thread-messages.ts';
+import type { StopReport, ThreadTask } from '../transport/thread-messages.ts';
 import { IdleHeap } from './idle-heap.ts';
 import { NodeThread } from './node-thread.ts';
 

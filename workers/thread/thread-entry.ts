@@ -3,8 +3,9 @@
  * checked before the native module is loaded.
  */
 import { parentPort } from 'node:worker_threads';
+import type { VerifierTask } from '../backup/stores/verifier-messages.ts';
 import { assertNodeVersion } from '../system/assert-node-version.ts';
-import type { ThreadTask, VerifierTask } from '../transport/thread-messages.ts';
+import type { ThreadTask } from '../transport/thread-messages.ts';
 import { firstTask } from './first-task.ts';
 
 // The host compares this name with its own before the thread starts any node.

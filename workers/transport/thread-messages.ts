@@ -26,42 +26,8 @@ import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
 import type { Digest } from '../../lib/core/store/digest.ts';
 import type { HighWaterMark, OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { StoreStats } from '../../lib/core/store/partition-store.ts';
+import type { StoreProgress } from '../store/store-files.ts';
 import type { MessageLink } from './message-link.ts';
-
-/** The paths of a node's SQLite file and high-water mark. */
-export interface StoreFiles {
-  readonly storePath: string;
-  readonly markPath: string;
-}
-
-/** The progress of `cluster.backup`. */
-export interface BackupProgress {
-  /**
-   * The share of `totalBytes` that corresponds to the work done so far, which includes the
-   * verification. It never decreases, and equals `totalBytes` only when the copy is complete.
-   */
-  readonly copiedBytes: number;
-  /** The total size of all stores, in bytes. It increases if the stores grow during the backup. */
-  readonly totalBytes: number;
-}
-
-/** The progress of copying stores, before they are verified. */
-export interface CopyStatus {
-  readonly copiedBytes: number;
-  readonly totalBytes: number;
-  /** The finished and the remaining part of the flush that precedes the copy of a running store. */
-  readonly flushedBytes?: number;
-  readonly unflushedBytes?: number;
-}
-
-/** The progress of one store's migration or salvage. */
-export interface StoreProgress {
-  readonly migratedBytes: number;
-  readonly totalBytes: number;
-  readonly isSalvage?: boolean;
-  /** The copy of the old file, in the last report of a migration that has found user-defined tables. */
-  readonly keptPath?: string | undefined;
-}
 
 /** The settings that control how a node's store writes to disk. */
 export interface StoreSettings {
@@ -391,41 +357,4 @@ export function withPorts<From, To>(
   if (notice.type === 'attach') return { ...notice, port: replace(notice.port) };
   if (notice.type !== 'open') return notice;
   return { ...notice, links: notice.links.map((link) => ({ ...link, port: replace(link.port) })) };
-}
-
-/** The task of a thread that verifies the stores of a backup instead of running nodes. */
-export interface VerifierTask {
-  readonly isVerifier: true;
-  readonly controlPort: MessagePort;
-}
-
-/** The settings with which the stores of a backup are closed (`workers/backup/stores/close-copy.ts`). */
-export interface CopyClosing {
-  readonly partitionCount: number;
-  readonly spentCountMax: number;
-  /** The memory for the records of a log that are flushed together. */
-  readonly bufferBytesMax: number;
-}
-
-/** One store of a backup to verify. */
-export interface CopyTask extends StoreFiles {
-  /** If this is set, the store of any other node counts as corrupt. */
-  readonly owner?: { readonly clusterId: string; readonly nodeId: string };
-  /** If this is set, an intact store is also closed. */
-  readonly closing?: CopyClosing;
-  /** The checksums of the node's Merkle trees at the last copied commit, if the node is running. */
-  readonly treeChecksums?: TreeChecksums | undefined;
-}
-
-/** The result of verifying one store of a backup. */
-export interface CopyVerdict {
-  /** A description of corruption in the store's pages or logs, or `null` if there is none. */
-  readonly problem: string | null;
-  /** The number of records and hints that fail their checksum. */
-  readonly corruptCount: number;
-  readonly gapCount: number;
-  /** True if intact records differ from the node's Merkle trees, as after a lost page write. */
-  readonly hasStaleRecords: boolean;
-  /** True if the file was built by salvage, however long ago. */
-  readonly isSalvaged: boolean;
 }

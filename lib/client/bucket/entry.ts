@@ -1,4 +1,5 @@
 /** The results of bucket reads and writes, and the resolution of siblings. */
+
 import type { ActorAddress } from '../../core/base/address.ts';
 import { show } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
@@ -7,6 +8,7 @@ import type { Key } from '../../core/base/key.ts';
 import { encodeContextToken } from '../../core/clock/context-token.ts';
 import type { VersionVector } from '../../core/clock/version-vector.ts';
 import { RingletError } from '../../core/errors.ts';
+import { rejectPromise } from '../callback-results.ts';
 import type { BucketOptions } from './options.ts';
 
 /** The result of a successful write to a bucket. */
@@ -113,41 +115,6 @@ function resolveSiblings<T>(
   const problem = "The bucket's `resolve` function returned undefined";
   throw new RingletError('RINGLET_OPTION_INVALID', problem, {
     advice: 'Return the merged value of the siblings.',
-  });
-}
-
-/**
- * Returns the result of an application's callback, and throws if it is a promise.
- *
- * @param name The method that took the callback, or `resolve` for a bucket's resolver.
- * @throws {RingletError} RINGLET_VALUE_TYPE, or RINGLET_OPTION_INVALID for a resolver
- */
-export function rejectPromise<T>(
-  name: 'update' | 'updateMany' | 'transaction' | 'resolve',
-  value: T,
-): T {
-  if (typeof value !== 'object' || value === null || !('then' in value)) return value;
-  if (typeof value.then !== 'function') return value;
-  // Nothing awaits this promise, so an unhandled rejection would crash the process.
-  value.then(undefined, () => {});
-  if (name === 'resolve') {
-    const problem =
-      "The bucket's `resolve` function must be synchronous, but it returned a Promise";
-    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
-      advice: 'Remove `async`, and return the merged value directly.',
-    });
-  }
-  const problem = `${name}(): the callback must be synchronous, but it returned a Promise`;
-  throw new RingletError('RINGLET_VALUE_TYPE', problem, {
-    advice: `Do the asynchronous work first, then call ${name}() with a synchronous callback.`,
-  });
-}
-
-/** The error for an `update` callback that returned `undefined`. */
-export function nothingReturned(cause?: unknown): RingletError {
-  return new RingletError('RINGLET_VALUE_TYPE', 'update(): the callback returned undefined', {
-    cause,
-    advice: 'Return the new value from the callback. To remove the key, call delete().',
   });
 }
 

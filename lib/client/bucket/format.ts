@@ -4,20 +4,17 @@
  */
 
 import {
-  bucketPrefix,
-  mapPrefix,
   type PartitionId,
   type RecordKey,
   recordKey,
   splitRecordKey,
 } from '../../core/base/address.ts';
-import { binaryStringOf } from '../../core/base/bytes.ts';
 import { countKey } from '../../core/base/call-budget.ts';
-import { invalidOption } from '../../core/base/check.ts';
 import { hashKey, type KeyHash } from '../../core/base/hash.ts';
 import { binaryKey, type Key, publicKey } from '../../core/base/key.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
+import { bucketKeyPrefix } from '../key-prefixes.ts';
 
 /** An application's key, with its record key and its partition. */
 export class Located {
@@ -47,9 +44,6 @@ interface FormatEnvironment {
   readonly limits: Pick<Limits, 'keyBytesMax'>;
 }
 
-const encoder = new TextEncoder();
-const NAME_BYTES_MAX = 64;
-
 export class BucketFormat {
   /** The prefix of all record keys of this bucket. */
   readonly prefix: string;
@@ -78,30 +72,4 @@ export class BucketFormat {
     const key = publicKey(splitRecordKey(recordKey).key);
     return new Located(key, recordKey, partition, this.environment.ring);
   }
-}
-
-/**
- * Returns the prefix of all record keys of a bucket.
- *
- * @throws {RingletError} RINGLET_OPTION_INVALID
- */
-export function bucketKeyPrefix(name: unknown): string {
-  return bucketPrefix(binaryName('bucket', name));
-}
-
-/** Returns the prefix of all record keys of a map. */
-export function mapKeyPrefix(name: unknown): string {
-  return mapPrefix(binaryName('map', name));
-}
-
-/**
- * Validates the name of a bucket or map, and returns it as a binary string.
- *
- * @throws {RingletError} RINGLET_OPTION_INVALID
- */
-function binaryName(kind: 'bucket' | 'map', name: unknown): string {
-  const isText = typeof name === 'string' && name.length <= NAME_BYTES_MAX && name.isWellFormed();
-  const encoded = encoder.encode(isText ? name : '');
-  if (encoded.length >= 1 && encoded.length <= NAME_BYTES_MAX) return binaryStringOf(encoded);
-  throw invalidOption(`${kind} name`, name, `a string of 1 to ${NAME_BYTES_MAX} bytes`);
 }

@@ -14,6 +14,7 @@ import { type Replication, resolveReplication } from '../../core/config/replicat
 import { RingletError } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { RequestSettings } from '../client.ts';
+import { checkCoordinator } from '../request.ts';
 import { Session } from '../session.ts';
 
 /**
@@ -288,12 +289,6 @@ function checkSession(session: unknown, ring: Ring): void {
 export function checkFanout(fanout: unknown = 'quorum'): 'quorum' | 'all' {
   if (fanout === 'quorum' || fanout === 'all') return fanout;
   throw invalidOption('fanout', fanout, "'quorum' or 'all'");
-}
-
-/** @throws {RingletError} RINGLET_OPTION_INVALID */
-export function checkCoordinator(id: unknown): string | undefined {
-  if (id === undefined || typeof id === 'string') return id;
-  throw invalidOption('coordinator', id, 'a node ID');
 }
 
 export const bucketOptionNames = {

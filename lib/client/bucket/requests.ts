@@ -25,8 +25,9 @@ import type { HostTime } from '../../core/base/time.ts';
 import { expiryOfRecord } from '../../core/clock/sibling-cursor.ts';
 import { NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
 import { descends, EMPTY_VECTOR, type VersionVector } from '../../core/clock/version-vector.ts';
-import { isRingletError, RingletError, withCaller } from '../../core/errors.ts';
+import { isRingletError, RingletError } from '../../core/errors.ts';
 import type { Client, ClientPutResult, ClientWrite, GetResult } from '../client.ts';
+import { rejected } from '../request-errors.ts';
 import { type Session, type SessionKey, sessionContext } from '../session.ts';
 import type { WriteQueue } from '../write-queue.ts';
 import { type PutResult, tokenOf } from './entry.ts';
@@ -331,17 +332,6 @@ export class BucketRequests {
       this.sendTombstone(located, tombstone, rest, onDone, () => onFailed(error));
     });
   }
-}
-
-/**
- * Rejects with an error whose stack trace includes the application's call. V8 can add the caller's
- * async frames only once the caller awaits this promise. That takes two microtasks, so this
- * function waits for two before it throws.
- */
-export async function rejected(error: unknown): Promise<never> {
-  await null;
-  await null;
-  throw withCaller(error);
 }
 
 /**

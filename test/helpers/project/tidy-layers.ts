@@ -274,6 +274,7 @@ const guestImports = [
   'lib/core/error-serialization.ts',
   'lib/core/base/',
   // These are internal entry points, which the package does not export.
+  'lib/client/bucket/internal.ts',
   'lib/cluster/internal.ts',
   'lib/maps/api/internal.ts',
   'lib/sim/internal.ts',

@@ -6,7 +6,7 @@ import { clientAddress } from '../../../lib/core/base/address.ts';
 import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { isRingletError, RingletError } from '../../../lib/core/errors.ts';
 import { ThreadFleet } from '../../../workers/host/thread-fleet.ts';
-import type { ThreadRunner } from '../../../workers/host/thread-worker.ts';
+import type { ThreadRunner } from '../../../workers/host/thread-runner.ts';
 import { Control, exposeControl } from '../../../workers/transport/control.ts';
 import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';
 

@@ -14,9 +14,9 @@ import { type FoundCluster, searchCluster } from '../../directory/cluster-search
 import { noClusterError } from '../../directory/directory-error.ts';
 import { isWritable, MARKS_DIRECTORY, storeFilesIn } from '../../directory/directory-names.ts';
 import { locateNode } from '../../directory/node-location.ts';
+import type { StoreFiles } from '../../store/store-files.ts';
 import { sha256 } from '../../system/crypto.ts';
 import { hostTime } from '../../system/host-time.ts';
-import type { StoreFiles } from '../../transport/thread-messages.ts';
 import {
   type ReplicationSlot,
   SLOT_AGE_MS_MAX,

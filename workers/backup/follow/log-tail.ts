@@ -12,8 +12,8 @@ import { warnOnce } from '../../../lib/core/base/warn-once.ts';
 import { codeOf, messageOf, quote } from '../../../lib/core/errors.ts';
 import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
 import { readPart } from '../../store/sqlite-wal.ts';
+import type { StoreFiles } from '../../store/store-files.ts';
 import { ifExists } from '../../system/lost-files.ts';
-import type { StoreFiles } from '../../transport/thread-messages.ts';
 import { logSuffixes } from '../../wal/file-names.ts';
 import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../../wal/log-file.ts';
 

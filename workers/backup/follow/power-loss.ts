@@ -11,8 +11,8 @@ import {
 } from '../../../lib/core/store/opening.ts';
 import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
 import { StorePages } from '../../store/pages/store-pages.ts';
+import type { StoreFiles } from '../../store/store-files.ts';
 import { readBootId } from '../../system/boot-id.ts';
-import type { StoreFiles } from '../../transport/thread-messages.ts';
 import { runBlocking } from '../../wal/disk-steps.ts';
 import type { CopiedNode } from './copy-manifest.ts';
 

@@ -11,6 +11,7 @@
  * 4. `copy-writer.ts` verifies, closes and publishes the copy. If a store is corrupt, the backup is
  *    discarded, and its node checks and salvages its own files.
  */
+
 import type { TreeChecksums } from '../../../actors/replica/partition-trees.ts';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { invalidOption, readOptions } from '../../../lib/core/base/check.ts';
@@ -25,11 +26,12 @@ import {
 import type { ClusterMembers } from '../../directory/cluster-file.ts';
 import type { DataDirectory } from '../../directory/data-directory.ts';
 import { copyClosedStore } from '../../store/store-backup.ts';
+import type { BackupProgress, CopyStatus } from '../../store/store-files.ts';
 import { hostTime } from '../../system/host-time.ts';
 import type { ThreadApi } from '../../thread/node-thread.ts';
 import type { Control } from '../../transport/control.ts';
-import type { BackupProgress, CopyStatus } from '../../transport/thread-messages.ts';
 import { sumStatus } from '../stores/store-backups.ts';
+import type { BackupResult } from '../writer/copy-writer.ts';
 import { CopyWriter } from '../writer/copy-writer.ts';
 
 /** The maximum number of attempts to pause all threads at the same time. */
@@ -64,21 +66,6 @@ export interface SnapshotOptions extends Omit<BackupOptions, 'keep'> {
    * is then marked as such instead of being discarded.
    */
   readonly isLastAttempt?: boolean;
-}
-
-/** The result of `cluster.backup`. */
-export interface BackupResult {
-  /** The absolute path of the backup directory, with symbolic links resolved. */
-  readonly path: string;
-  /** The total size of the nodes' files in the backup, in bytes. */
-  readonly bytes: number;
-  /** The names of the old backups that were deleted. It is present only if `keep` was set. */
-  readonly removed?: readonly string[];
-  /**
-   * The names of the backups that are never deleted, because they have been opened as a cluster or
-   * contain other files. It is present only if `keep` was set.
-   */
-  readonly modified?: readonly string[];
 }
 
 interface BackupNode {

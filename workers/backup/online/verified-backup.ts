@@ -11,12 +11,8 @@ import {
   nextBackupPath,
   removeIfEmpty,
 } from '../writer/backup-retention.ts';
-import {
-  type BackupOptions,
-  type BackupResult,
-  REPAIR_ADVICE,
-  type SnapshotOptions,
-} from './cluster-backup.ts';
+import type { BackupResult } from '../writer/copy-writer.ts';
+import { type BackupOptions, REPAIR_ADVICE, type SnapshotOptions } from './cluster-backup.ts';
 
 /** A repair can reveal corruption on further nodes, so two attempts are not always enough. */
 const ATTEMPT_COUNT_MAX = 3;

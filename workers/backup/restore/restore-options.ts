@@ -1,5 +1,5 @@
 /** The public types of `Cluster.restore` and `Cluster.listBackups`. */
-import type { BackupProgress } from '../../transport/thread-messages.ts';
+import type { BackupProgress } from '../../store/store-files.ts';
 
 /** Options for `Cluster.restore`. */
 export interface RestoreOptions {

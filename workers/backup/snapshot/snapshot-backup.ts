@@ -15,10 +15,10 @@ import { removeTruncatedWal } from '../../store/sqlite-wal.ts';
 import { finalizeCopy } from '../../store/store-backup.ts';
 import { CorruptFileError, isCorruption, isDiskFull } from '../../store/store-errors.ts';
 import { formatInHeader, hasOlderFormat } from '../../store/store-file.ts';
+import type { StoreFiles } from '../../store/store-files.ts';
 import { readBootId } from '../../system/boot-id.ts';
-import type { StoreFiles } from '../../transport/thread-messages.ts';
 import { runBlocking } from '../../wal/disk-steps.ts';
-import type { BackupResult } from '../online/cluster-backup.ts';
+import type { BackupResult } from '../writer/copy-writer.ts';
 import { CopyWriter } from '../writer/copy-writer.ts';
 import { type DirectorySnapshotOptions, snapshotDirectory } from './directory-snapshot.ts';
 

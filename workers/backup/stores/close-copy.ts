@@ -18,11 +18,11 @@ import { keyspaceIdOf } from '../../../lib/core/store/keyspace-id.ts';
 import type { OpenStoreFile } from '../../store/store-file.ts';
 import { MetaWriter } from '../../store/store-meta.ts';
 import type { RecordTables } from '../../store/tables/record-tables.ts';
-import type { CopyClosing } from '../../transport/thread-messages.ts';
 import { logSuffixes } from '../../wal/file-names.ts';
 import { FrozenBuffer } from '../../wal/frozen-buffer.ts';
 import type { WalRow } from '../../wal/logged-rows.ts';
 import { WriteBuffer } from '../../wal/write-buffer.ts';
+import type { CopyClosing } from './verifier-messages.ts';
 
 /** The number of records that are written at a time. */
 const SLICE_COUNT = 512;

@@ -7,8 +7,8 @@ import { assert } from '../../../lib/core/base/assert.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
 import type { NodeStore, RunningBackup, RunningFlush } from '../../store/node-store.ts';
+import type { CopyStatus, StoreFiles } from '../../store/store-files.ts';
 import { hostTime } from '../../system/host-time.ts';
-import type { CopyStatus, StoreFiles } from '../../transport/thread-messages.ts';
 
 /**
  * The number of pages (512 KiB) that all stores together copy between two turns. More would delay

@@ -1,6 +1,6 @@
 /** The work of a thread that verifies the stores of a backup instead of running nodes. */
 
-import type { VerifierTask } from '../../transport/thread-messages.ts';
+import type { VerifierTask } from './verifier-messages.ts';
 import { verifyCopy } from './verify-copy.ts';
 
 /** The amount of work after which the thread reports its progress. */

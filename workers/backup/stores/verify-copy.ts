@@ -15,6 +15,7 @@ import { HighWaterMarkFile } from '../../store/high-water-mark.ts';
 import { LegacyReader } from '../../store/legacy/legacy-reader.ts';
 import { CorruptFileError, isCorruption } from '../../store/store-errors.ts';
 import { checkPages, type OpenStoreFile, openStoreFile } from '../../store/store-file.ts';
+import type { StoreFiles } from '../../store/store-files.ts';
 import {
   formatOf,
   isSalvagedFormat,
@@ -25,7 +26,6 @@ import { readTables, type TableRow } from '../../store/tables/read-tables.ts';
 import { RecordTables } from '../../store/tables/record-tables.ts';
 import { replayedStore } from '../../store/tree-check.ts';
 import { readBootId } from '../../system/boot-id.ts';
-import type { CopyTask, CopyVerdict, StoreFiles } from '../../transport/thread-messages.ts';
 import { runBlocking } from '../../wal/disk-steps.ts';
 import { logSuffixes, tableSuffixes } from '../../wal/file-names.ts';
 import { LogIndex } from '../../wal/log-index.ts';
@@ -34,6 +34,7 @@ import { readWal } from '../../wal/wal-replay.ts';
 import { WriteAheadLog } from '../../wal/write-ahead-log.ts';
 import { closeCopy, flushLog } from './close-copy.ts';
 import { RowSurvey } from './row-survey.ts';
+import type { CopyTask, CopyVerdict } from './verifier-messages.ts';
 
 /** A scan gains little from a page cache, and a backup runs beside a cluster that needs the memory. */
 const CACHE_KIB = 2048;

@@ -11,9 +11,10 @@ import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { messageOf, quote } from '../../../lib/core/errors.ts';
 import { ThreadWorker } from '../../host/thread-worker.ts';
 import { fileError, isOutOfSpace, writeReason } from '../../store/store-errors.ts';
+import type { StoreFiles } from '../../store/store-files.ts';
 import { hostTime, setImmediate } from '../../system/host-time.ts';
-import type { CopyTask, CopyVerdict, StoreFiles } from '../../transport/thread-messages.ts';
 import { contentSuffixes } from '../../wal/file-names.ts';
+import type { CopyTask, CopyVerdict } from '../stores/verifier-messages.ts';
 import { estimateWork, verifyCopy } from '../stores/verify-copy.ts';
 
 const SMALL_STORE_BYTES = 512 * 1024;

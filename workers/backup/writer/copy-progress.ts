@@ -5,7 +5,7 @@
  * Invariant: neither the reported bytes nor their ratio ever decreases, and the ratio reaches 1 only
  * in {@link CopyProgress.finish}.
  */
-import type { BackupProgress, CopyStatus } from '../../transport/thread-messages.ts';
+import type { BackupProgress, CopyStatus } from '../../store/store-files.ts';
 
 /** The costs of flushing and of verifying a byte, relative to copying it. */
 const FLUSH_COST = 3;

@@ -30,16 +30,12 @@ import {
 import { writeBackupManifest } from '../../directory/manifest/backup-manifest.ts';
 import { listWithoutSystemEntries } from '../../directory/system-entries.ts';
 import { syncCopy } from '../../store/store-backup.ts';
+import type { BackupProgress, CopyStatus, StoreFiles } from '../../store/store-files.ts';
 import { copyChangingFile } from '../../system/copy-file.ts';
 import { hostTime } from '../../system/host-time.ts';
 import { renameFile } from '../../system/rename-file.ts';
 import { createPrivateFile, publishFile, syncDirectory } from '../../system/sync-files.ts';
-import type {
-  BackupProgress,
-  CopyStatus,
-  CopyVerdict,
-  StoreFiles,
-} from '../../transport/thread-messages.ts';
+import type { CopyVerdict } from '../stores/verifier-messages.ts';
 import { recordUnrepairedNodes } from './backup-loss.ts';
 import { hasUnrepairedLoss, POLL_MS, verifyCopies } from './backup-verifier.ts';
 import { CopyProgress } from './copy-progress.ts';
@@ -246,4 +242,19 @@ export class CopyWriter {
 
 function sizeOf(file: string): number {
   return fs.statSync(file, { throwIfNoEntry: false })?.size ?? 0;
+}
+
+/** The result of `cluster.backup`. */
+export interface BackupResult {
+  /** The absolute path of the backup directory, with symbolic links resolved. */
+  readonly path: string;
+  /** The total size of the nodes' files in the backup, in bytes. */
+  readonly bytes: number;
+  /** The names of the old backups that were deleted. It is present only if `keep` was set. */
+  readonly removed?: readonly string[];
+  /**
+   * The names of the backups that are never deleted, because they have been opened as a cluster or
+   * contain other files. It is present only if `keep` was set.
+   */
+  readonly modified?: readonly string[];
 }

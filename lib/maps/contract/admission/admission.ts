@@ -8,10 +8,9 @@
  * Invariant: a default timeout counts from the start of a call, and omits the time in which this thread is blocked.
  */
 
-import { rejected } from '../../../client/bucket/requests.ts';
 import type { CallOrigin } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/request.ts';
-import { budgetError, queueFullError } from '../../../client/request-errors.ts';
+import { budgetError, queueFullError, rejected } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { splitRecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';

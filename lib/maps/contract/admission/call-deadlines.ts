@@ -12,8 +12,12 @@
  * 1. A call that has expired with a definite error sends no write afterward.
  * 2. A running call that has expired keeps its position in the order of calls until its requests have ended.
  */
-import { rejected } from '../../../client/bucket/requests.ts';
-import { SILENT_HOST, SILENT_HOST_ADVICE, TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
+import {
+  rejected,
+  SILENT_HOST,
+  SILENT_HOST_ADVICE,
+  TIMEOUT_ADVICE,
+} from '../../../client/request-errors.ts';
 import { Alarm } from '../../../core/base/alarm.ts';
 import { callName } from '../../../core/base/check.ts';
 import { Deadlines } from '../../../core/base/deadlines.ts';

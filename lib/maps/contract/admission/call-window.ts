@@ -19,10 +19,9 @@
  * 2. The last two rules never raise the number of working calls above {@link WINDOW_COUNT_MAX} windows.
  */
 
-import { rejected } from '../../../client/bucket/requests.ts';
 import type { WaitCause } from '../../../client/call-origin.ts';
 import type { RequestSettings } from '../../../client/request.ts';
-import { queueTimeoutError } from '../../../client/request-errors.ts';
+import { queueTimeoutError, rejected } from '../../../client/request-errors.ts';
 import type { PartitionId } from '../../../core/base/address.ts';
 import { assert } from '../../../core/base/assert.ts';
 import { runDetached } from '../../../core/base/async-context.ts';

@@ -1,10 +1,11 @@
 /** The wait of one call, from its arrival until it starts or fails. A call that fails here has had no effect. */
-import { rejected } from '../../../client/bucket/requests.ts';
+
 import type { RequestSettings } from '../../../client/request.ts';
 import {
   closedError,
   predecessorTimeoutError,
   queueTimeoutError,
+  rejected,
 } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
