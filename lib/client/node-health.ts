@@ -37,11 +37,11 @@ const AVOIDED_FACTOR = 64;
 const AVOIDED_MS_MAX = 5000;
 
 /**
- * A node's status as a client knows it. Both `returning` and `excused` mean that the node is down.
- * The host is restarting a `returning` node. An `excused` node is excluded from quorums, because
+ * A node's status as a client knows it. Both `returning` and `excluded` mean that the node is down.
+ * The host is restarting a `returning` node. An `excluded` node does not count toward quorums, because
  * its disk failed and it will have to catch up before it serves requests again.
  */
-export type NodeStatus = 'up' | 'down' | 'returning' | 'excused';
+export type NodeStatus = 'up' | 'down' | 'returning' | 'excluded';
 
 /** A node's health record, with the fields that only clients need. */
 class NodeRecord extends PeerRecord {
@@ -58,7 +58,7 @@ export class NodeHealth extends PeerTable<NodeRecord> {
   gate: ReadGate | null = null;
   downCount = 0;
   private returningCount = 0;
-  private excusedCount = 0;
+  private excludedCount = 0;
   /** The number of times that any node has gone down. */
   outageCount = 0;
   /** The last time that a `returning` node came up. */
@@ -81,7 +81,7 @@ export class NodeHealth extends PeerTable<NodeRecord> {
       Number(status === each) - Number(before === each);
     this.downCount -= changeOf('up');
     this.returningCount += changeOf('returning');
-    this.excusedCount += changeOf('excused');
+    this.excludedCount += changeOf('excluded');
     if (status !== 'up') this.reset(member).lastOutage = ++this.outageCount;
     this.of(member).status = status;
     this.onMessage(member);
@@ -109,12 +109,12 @@ export class NodeHealth extends PeerTable<NodeRecord> {
     return this.returningCount > 0;
   }
 
-  isExcused(node: ActorAddress): boolean {
-    return this.of(node).status === 'excused';
+  isExcluded(node: ActorAddress): boolean {
+    return this.of(node).status === 'excluded';
   }
 
-  get isAnyExcused(): boolean {
-    return this.excusedCount > 0;
+  get isAnyExcluded(): boolean {
+    return this.excludedCount > 0;
   }
 
   // --------------------------------------------------------------------------------- Slow disks

@@ -93,10 +93,10 @@ export class NodeSelector {
    * lowered.
    */
   quorumsOf(partition: PartitionId, asked: Replication): Replication {
-    if (!this.health.isAnyExcused) return asked;
+    if (!this.health.isAnyExcluded) return asked;
     const { n, r, w, dw = w, pr, pw } = asked;
     const owners = this.lists.of(partition, n);
-    const count = owners.filter((owner) => !this.health.isExcused(owner)).length;
+    const count = owners.filter((owner) => !this.health.isExcluded(owner)).length;
     const exceeds = (quorum: Quorum) => quorumSize(quorum, owners.length) > count;
     if (count === owners.length || !(exceeds(r) || exceeds(w))) return asked;
     const lower = (quorum: Quorum) => (exceeds(quorum) ? Math.max(1, count) : quorum);

@@ -108,8 +108,8 @@ export class RecordedClient {
     return this.client.outageCount;
   }
 
-  get isAnyExcused(): boolean {
-    return this.client.isAnyExcused;
+  get isAnyExcluded(): boolean {
+    return this.client.isAnyExcluded;
   }
 
   get collectedExpiryMs(): number {

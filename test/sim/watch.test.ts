@@ -292,7 +292,7 @@ test('a watch reports the expiry of an item that was garbage-collected before it
     // The sequencer finds no record, as it does once the nodes have collected the item.
     Reflect.get(items.isolation!, 'options').sequencer.expire = function* () {
       yield* [];
-      return { ticket: 0, value: null, expiresMs: 0 };
+      return { itemVersion: 0, value: null, expiresMs: 0 };
     };
     t.like((await changes.next()).value, { key: 'lease', value: undefined });
     await changes.return?.();

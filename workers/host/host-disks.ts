@@ -203,7 +203,7 @@ export class HostDisks {
     const { redundancy, directory } = this.options;
     const { directories } = directory;
     this.updateRedundancy();
-    const disk = redundancy.excusable;
+    const disk = redundancy.excludable;
     for (const [address, node, own] of this.members()) {
       if (!node.isExcluded || own === disk) continue;
       node.isExcluded = false;
@@ -214,7 +214,7 @@ export class HostDisks {
     await directories.saved(disk);
     const others = this.members().filter(([, , own]) => own !== disk);
     const isSaved = others.every(([, { id }]) => directories.hasRevision(id, revision));
-    if (isSaved && this.hasDisks && redundancy.excusable === disk) this.exclude(disk);
+    if (isSaved && this.hasDisks && redundancy.excludable === disk) this.exclude(disk);
   }
 
   private updateRedundancy(): void {

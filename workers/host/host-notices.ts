@@ -110,7 +110,7 @@ export class HostNotices {
   onStatus(member: ActorAddress, status: NodeStatus, reason: string | null): void {
     const { nodes, clients, corruption, ring, disks, onEvent } = this.options;
     const isExcluded = status !== 'up' && nodes.find(member)?.isExcluded === true;
-    clients.notify({ type: 'member', member, status: isExcluded ? 'excused' : status });
+    clients.notify({ type: 'member', member, status: isExcluded ? 'excluded' : status });
     if (status !== 'up') clients.clearCaches();
     if (reason === null) return;
     disks.onStatus();

@@ -44,7 +44,7 @@ export type HostNotification =
    * The client's rank in the failover order. `count` is the number of client processes that may try
    * to become the host before this one, because they opened the directory later.
    */
-  | { readonly type: 'heirs'; readonly count: number }
+  | { readonly type: 'successor-rank'; readonly count: number }
   /**
    * The host is shutting down. It still responds to the requests in flight, after which the client
    * disconnects.

@@ -174,11 +174,11 @@ export class ProcessClient implements CurrentHost {
     wire.open(NOTIFICATION_CHANNEL, 'values').on('message', (notification: HostNotification) => {
       if (notification.type === 'view') Object.assign(this, notification.view);
       if (notification.type === 'earlier') this.earlierEvents = notification.events;
-      if (notification.type === 'heirs') this.successorRank = notification.count;
+      if (notification.type === 'successor-rank') this.successorRank = notification.count;
       if (notification.type === 'observation') this.observers.receive(notification);
       if (notification.type === 'backup')
         this.backupListeners.get(notification.id)?.(notification.progress);
-      if (notification.type === 'view' || notification.type === 'heirs') {
+      if (notification.type === 'view' || notification.type === 'successor-rank') {
         for (const listener of [...this.ringListeners]) listener();
       }
       this.onNotification(notification);

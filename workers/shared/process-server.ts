@@ -154,7 +154,7 @@ export class ProcessServer {
     for (const [count, successor] of this.successors.ranked().entries()) {
       this.notificationLinks
         .get(successor)!
-        .postMessage({ type: 'heirs', count } satisfies HostNotification);
+        .postMessage({ type: 'successor-rank', count } satisfies HostNotification);
     }
   }
 

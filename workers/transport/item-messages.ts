@@ -66,7 +66,7 @@ export type SentDecision = readonly (SentValue | null)[];
  */
 export interface Proposal {
   /** The version of the item that the callback received. */
-  readonly ticket: number;
+  readonly itemVersion: number;
   /** True if that item had a value. An item keeps its version when it expires. */
   readonly hadValue: boolean;
   readonly next: SentValue | null;

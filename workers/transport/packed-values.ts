@@ -28,7 +28,7 @@ const Kind = {
 
 /** The property names that have one-byte codes. */
 const names = [
-  ...['recordKey', 'item', 'ticket', 'value', 'expiresMs', 'before', 'isInitial'],
+  ...['recordKey', 'item', 'itemVersion', 'value', 'expiresMs', 'before', 'isInitial'],
   ...['callbacks', 'indexer', 'indexes', 'id', 'name', 'fields', 'codec'],
 ];
 const numberOfName = new Map(names.map((name, index) => [name, index + 1]));

@@ -134,9 +134,9 @@ export class RemoteDecisions {
 }
 
 function isBasedOn(precomputed: Proposal | Prediction, item: Item): boolean {
-  const { ticket, value } = item;
-  if ('ticket' in precomputed)
-    return precomputed.ticket === ticket && precomputed.hadValue === (value !== null);
+  const { itemVersion, value } = item;
+  if ('itemVersion' in precomputed)
+    return precomputed.itemVersion === itemVersion && precomputed.hadValue === (value !== null);
   const { before, expiresMs } = precomputed;
   if (before === null || value === null) return before === value;
   return (expiresMs ?? item.expiresMs) === item.expiresMs && equalBytes(before, value);

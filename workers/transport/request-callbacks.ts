@@ -73,7 +73,7 @@ export class RequestCallbacks {
   /** Runs the callback of a change on a cached item. */
   propose(item: Item): void {
     this.proposal = {
-      ticket: item.ticket,
+      itemVersion: item.itemVersion,
       hadValue: item.value !== null,
       next: this.decideOne(item),
     };
@@ -168,7 +168,7 @@ class PredictedItem implements Item {
     this.predictedMs = predictedMs;
   }
 
-  get ticket(): number {
+  get itemVersion(): number {
     throw NOT_PREDICTABLE;
   }
 

@@ -58,7 +58,7 @@ export async function readIntactReplicas(
   for (const quorum of quorums) {
     const timeoutMs = Math.max(1, endMs - time.nowMs);
     const own = { ...replication, ...quorum };
-    const asked = { ...settings, timeoutMs, replication: own, countsExcused: true };
+    const asked = { ...settings, timeoutMs, replication: own, countsExcluded: true };
     try {
       return await client.get(partition, recordKey, 'quorum', asked);
     } catch (problem) {

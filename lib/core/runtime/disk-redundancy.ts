@@ -136,7 +136,7 @@ export class DiskRedundancy {
    * nodes. Only then does it report the exclusion to clients. When this value changes, the host
    * reports the nodes as `down` again.
    */
-  get excusable(): string | null {
+  get excludable(): string | null {
     const disks = disksOf(this.nodes);
     const redundant = disks.filter((disk) => this.canLose(disk));
     if (disks.length !== 2 || redundant.length !== 1) return null;

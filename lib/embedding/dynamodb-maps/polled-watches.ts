@@ -133,7 +133,7 @@ function report(
   isInitial = false,
 ): void {
   const last = known.get(recordKey);
-  if (last === undefined ? item.value === null : last.ticket === item.ticket) return;
+  if (last === undefined ? item.value === null : last.itemVersion === item.itemVersion) return;
   if (item.value === null) known.delete(recordKey);
   else known.set(recordKey, item);
   queue.add({ recordKey, item, before: last?.value ?? null, isInitial });

@@ -79,12 +79,12 @@ export const NO_RECORD: TableRecord = Object.freeze({
 
 /** Returns a record as an item, whose version is the etag. */
 export function recordAsItem({ etag, value, expiresMs }: TableRecord): Item {
-  return { ticket: etag, value, expiresMs };
+  return { itemVersion: etag, value, expiresMs };
 }
 
 /** Returns a record as an item as of the given time, with a `null` value if it has expired by then. */
 export function recordAt({ etag, value, expiresMs }: TableRecord, wallMs: number): Item {
-  return { ticket: etag, value: expiresMs > wallMs ? value : null, expiresMs };
+  return { itemVersion: etag, value: expiresMs > wallMs ? value : null, expiresMs };
 }
 
 export const TIME_TO_LIVE = 'e';

@@ -157,7 +157,7 @@ export class TableItems {
     let areNew = true;
     const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) => {
       const decide: Decide = ([item]) => {
-        areNew = item!.ticket === 0;
+        areNew = item!.itemVersion === 0;
         return [next];
       };
       const hints = { bytes: next.value?.length, next, guess: areNew ? NO_RECORD : undefined };

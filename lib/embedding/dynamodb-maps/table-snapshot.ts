@@ -155,7 +155,7 @@ export class TableSnapshot implements SnapshotSource {
     const earlier = this.known.get(recordKey)?.item;
     if (earlier === undefined) return false;
     if (earlier.value === null) return current.value !== null;
-    return current.value === null || current.ticket !== earlier.ticket;
+    return current.value === null || current.itemVersion !== earlier.itemVersion;
   }
 
   /** Notes a write of this store, so that a commit which conflicts with it fails without a request. */

@@ -155,7 +155,7 @@ export class ReadChecker implements ReadObserver {
     const isMissed = (key: RecordKey): boolean => {
       const steady = this.commits.steadySince(key, start.tick);
       if (steady === null || this.mayBeAbsent(steady) || returned.includes(key)) return false;
-      return query.matches(key, { ...steady, ticket: steady.sequenceNumber });
+      return query.matches(key, { ...steady, itemVersion: steady.sequenceNumber });
     };
     return tapped(rows, check, () => {
       if (query.items === null || returned.length >= query.limit) return;
@@ -171,7 +171,7 @@ export class ReadChecker implements ReadObserver {
     if (steady !== null && !mayExist(steady, start))
       this.problem ??= `A listing returned ${describeKey(key)}, although the item did not exist.`;
     // A listing of keys has items without a version.
-    else if (item?.ticket && oldest !== undefined && item.ticket < oldest.sequenceNumber)
+    else if (item?.itemVersion && oldest !== undefined && item.itemVersion < oldest.sequenceNumber)
       this.problem ??= `A listing returned a value of ${describeKey(key)} that was replaced before the call.`;
   }
 

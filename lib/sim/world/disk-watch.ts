@@ -32,14 +32,14 @@ const CHECK_MS = 1000;
 const EXCLUDE_MS = 2;
 
 /**
- * Tracks which simulated disks can fail without data loss. When such a disk fails, it excuses the
+ * Tracks which simulated disks can fail without data loss. When such a disk fails, it excludes the
  * disk's nodes, which tells clients to continue without them.
  */
 export class DiskWatch {
   /** Computes which disks can fail without data loss. */
   readonly cover = new DiskRedundancy({ alone: [] });
   /** The nodes that clients were told not to wait for. */
-  readonly excused = new Set<ActorAddress>();
+  readonly excluded = new Set<ActorAddress>();
   private readonly options: DiskWatchOptions;
   private nodes: readonly NodeCondition[] = [];
 
@@ -83,11 +83,11 @@ export class DiskWatch {
       return disk === null ? [] : [{ address, disk, stats: statsOf(address) }];
     });
     this.cover.look(this.nodes, clock.nowMs);
-    const { excusable: excludableDisk } = this.cover;
-    for (const node of [...this.excused]) {
+    const { excludable: excludableDisk } = this.cover;
+    for (const node of [...this.excluded]) {
       if (statsOf(node) === null && excludableDisk !== null && this.diskOf(node) === excludableDisk)
         continue;
-      this.excused.delete(node);
+      this.excluded.delete(node);
       onStatus(node, 'down');
     }
     if (excludableDisk !== null) schedule(clock.nowMs + EXCLUDE_MS, () => this.exclude());
@@ -96,14 +96,14 @@ export class DiskWatch {
   private exclude(): void {
     const { statsOf, stop, onStatus } = this.options;
     for (const { address, disk } of this.nodes) {
-      if (disk !== this.cover.excusable || this.excused.has(address)) continue;
+      if (disk !== this.cover.excludable || this.excluded.has(address)) continue;
       const stats = statsOf(address);
       // A read-only node on the failed disk is stopped first. That triggers another check of the
       // disks, which then excludes the node from quorums.
       if (stats?.isReadOnly === true) stop(address);
       if (stats !== null) continue;
-      this.excused.add(address);
-      onStatus(address, 'excused');
+      this.excluded.add(address);
+      onStatus(address, 'excluded');
     }
   }
 }

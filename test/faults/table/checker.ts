@@ -192,7 +192,7 @@ function locationOf(key: string) {
 }
 
 function itemOf(sequenceNumber: number, value: Found) {
-  return { ticket: sequenceNumber, value: bytesOf(value), expiresMs: NO_EXPIRY };
+  return { itemVersion: sequenceNumber, value: bytesOf(value), expiresMs: NO_EXPIRY };
 }
 
 function bytesOf(value: Found): Uint8Array | null {

@@ -27,17 +27,17 @@ export class WatchChecker {
   readonly onChange = ({ recordKey, item, before }: StoredChange): void => {
     const last = this.delivered.get(recordKey);
     if (last === undefined) {
-      this.delivered.set(recordKey, { sequenceNumbers: new Set([item.ticket]), item });
+      this.delivered.set(recordKey, { sequenceNumbers: new Set([item.itemVersion]), item });
       return;
     }
     const name = describeKey(recordKey);
-    if (last.sequenceNumbers.has(item.ticket))
+    if (last.sequenceNumbers.has(item.itemVersion))
       this.report(`a change to ${name} was delivered to watchers twice`);
-    if (item.ticket < last.item.ticket)
+    if (item.itemVersion < last.item.itemVersion)
       this.report(`changes to ${name} were delivered to watchers out of order`);
     if (!isSame(before, last.item.value))
       this.report(`a change to ${name} was not delivered to watchers`);
-    last.sequenceNumbers.add(item.ticket);
+    last.sequenceNumbers.add(item.itemVersion);
     last.item = item;
   };
 

@@ -21,7 +21,9 @@ export const bulkMutants: readonly Mutant[] = [
     ...bulk,
     id: 'update-many-trusts-scan',
     bug: '`updateMany` overwrites an item that was written since its scan.',
-    changes: [{ file: updateMany, replace: 'current!.ticket === scanned.ticket', by: 'true' }],
+    changes: [
+      { file: updateMany, replace: 'current!.itemVersion === scanned.itemVersion', by: 'true' },
+    ],
   },
   {
     id: 'scan-tracker-misses-writes',

@@ -57,7 +57,7 @@ const deleting: readonly Mutant[] = [
     'fence-trusts-one-of-two-disks',
     'a fence is built from a disk that continues alone, although it may be outdated',
     'deletes no item (disk 1)',
-    [fences, 'if (client.isAnyExcused) return false;'],
+    [fences, 'if (client.isAnyExcluded) return false;'],
   ),
   detectedIn('sim/fences/absence')(
     'index-entry-is-rewritten-after-crash',

@@ -57,8 +57,8 @@ export const hostMutants: readonly Mutant[] = [
     calm,
     [
       'workers/transport/remote-decisions.ts',
-      'return precomputed.ticket === ticket && precomputed.hadValue',
-      'return precomputed.ticket <= ticket && precomputed.hadValue',
+      'return precomputed.itemVersion === itemVersion && precomputed.hadValue',
+      'return precomputed.itemVersion <= itemVersion && precomputed.hadValue',
     ],
   ),
   sweptOnHost(

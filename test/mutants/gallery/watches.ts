@@ -42,7 +42,7 @@ export const watchMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/maps/sequencer/watch/item-watches.ts',
-        replace: 'item.ticket === 0 &&',
+        replace: 'item.itemVersion === 0 &&',
         by: 'false &&',
       },
     ],

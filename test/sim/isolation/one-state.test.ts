@@ -85,7 +85,7 @@ test('a get that finds no record does not return the value of an earlier get tha
       const isFirst = count++ === 0;
       const item = await read.apply(items, request);
       await cluster.sleep(isFirst ? 10 : 20);
-      return isFirst ? item : { ticket: 0, value: null, expiresMs: 0 };
+      return isFirst ? item : { itemVersion: 0, value: null, expiresMs: 0 };
     };
     t.deepEqual(await Promise.all([numbers.get('a'), numbers.get('a')]), [1, undefined]);
   });

@@ -42,7 +42,7 @@ export function checkLostDisk(options: LivenessOptions, maps: MapWrites): void {
   log(`liveness: ${lost} fails permanently`);
   kill(world.nodes.filter((node) => plannedDiskOf(plan, node) === lost));
   const left = world.nodes.filter((node) => world.isUp(node));
-  const isExcluded = cover.excusable === lost;
+  const isExcluded = cover.excludable === lost;
   sometimes('disks: one of two disks fails permanently', isExcluded);
   for (const located of keys) {
     const isGuaranteed = disks.length === 2 && located.bucket.replication.n >= 2;

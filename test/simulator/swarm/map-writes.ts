@@ -100,7 +100,7 @@ export class MapWrites {
         if (item === null) return;
         unread.delete(location);
         // A read that may miss the latest write has to fail until the loss is accepted.
-        if (item.ticket < acknowledged && !model.mayRevertItems)
+        if (item.itemVersion < acknowledged && !model.mayRevertItems)
           report(
             'I1 lost write',
             `an acknowledged write of ${describeKey(location.recordKey)} is lost`,

@@ -576,7 +576,7 @@ test('a response from a reduced strict quorum is not accepted once the excluded 
     const reply = { ...samples.ClientPutReply, requestId, needed: 1, received: 1 };
     fixture.client.receive(target, { ...reply, status: 'stored' });
   };
-  tell('excused');
+  tell('excluded');
   fixture.put(1, settings);
   fixture.put(2, settings);
   fixture.client.startScan(

@@ -17,7 +17,7 @@ function changeOf(
   beforeBytes: number | null = null,
 ): StoredChange {
   const filled = (size: number | null) => (size === null ? null : new Uint8Array(size));
-  const item = { ticket: 1, value: filled(bytes), expiresMs: Number.POSITIVE_INFINITY };
+  const item = { itemVersion: 1, value: filled(bytes), expiresMs: Number.POSITIVE_INFINITY };
   return { recordKey: key as RecordKey, item, before: filled(beforeBytes), isInitial: false };
 }
 

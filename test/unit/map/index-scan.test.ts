@@ -38,7 +38,11 @@ test('the limit of an index scan counts matching items, not stale entries, in bo
     readMany: async (locations) =>
       locations.map(({ recordKey }) => {
         const age = Number(splitRecordKey(recordKey).key.slice(1)) - 10;
-        return { value: codec.encode({ age }), ticket: 1, expiresMs: Number.POSITIVE_INFINITY };
+        return {
+          value: codec.encode({ age }),
+          itemVersion: 1,
+          expiresMs: Number.POSITIVE_INFINITY,
+        };
       }),
     mayBeStale: false,
   };

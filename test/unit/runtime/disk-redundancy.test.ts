@@ -49,18 +49,18 @@ test('a disk holds sole replicas once a node on the other disk is down, read-onl
 
 test('a disk whose nodes fail one after another is excluded after the last one fails', (t) => {
   const first = [null, { owedCount: 3 }, { owedCount: 3, downPeers: [nodeAddress(0)] }];
-  t.is(coverAfter(first).excusable, null);
+  t.is(coverAfter(first).excludable, null);
   const cover = coverAfter(first, [null, {}, null]);
-  t.is(cover.excusable, 'x');
+  t.is(cover.excludable, 'x');
   t.deepEqual([cover.canLose('x'), cover.canLose('y')], [true, false]);
   const reopened = new DiskRedundancy(cover.state);
   t.deepEqual([reopened.mustCatchUp('x'), reopened.mustCatchUp('y')], [true, false]);
 });
 
 test('a disk that may hold sole replicas is not excluded', (t) => {
-  t.is(coverAfter([{}, null, {}], [{}, {}, {}], [null, {}, null]).excusable, null);
-  t.is(coverAfter([null, { isReadOnly: true }, null], [null, {}, null]).excusable, null);
-  t.is(coverAfter([null, {}, null], [null, BEHIND, null]).excusable, null);
+  t.is(coverAfter([{}, null, {}], [{}, {}, {}], [null, {}, null]).excludable, null);
+  t.is(coverAfter([null, { isReadOnly: true }, null], [null, {}, null]).excludable, null);
+  t.is(coverAfter([null, {}, null], [null, BEHIND, null]).excludable, null);
 });
 
 test('with three disks, a node counts as catching up until it is seen up and no longer behind', (t) => {
@@ -77,12 +77,12 @@ test('with three disks, a node counts as catching up until it is seen up and no 
 
 test('nodes that stop together leave no disk with sole replicas', (t) => {
   t.is(aloneOf(coverAfter([null, null, null])), '');
-  t.is(coverAfter([null, null, null], [null, {}, null]).excusable, 'x');
+  t.is(coverAfter([null, null, null], [null, {}, null]).excludable, 'x');
 });
 
 test('a node stays excluded while the other nodes on its disk need it to catch up', (t) => {
-  t.is(coverAfter([null, {}, null], [BEHIND, {}, null]).excusable, 'x');
-  t.is(coverAfter([null, {}, null], [BEHIND, {}, BEHIND]).excusable, null);
+  t.is(coverAfter([null, {}, null], [BEHIND, {}, null]).excludable, 'x');
+  t.is(coverAfter([null, {}, null], [BEHIND, {}, BEHIND]).excludable, null);
 });
 
 test('a disk holds sole replicas until the other disk has caught up', (t) => {
@@ -103,5 +103,5 @@ test('with three disks, none holds sole replicas while two are healthy, and none
   t.is(aloneOf(cover), '');
   cover.look(nodesOf([{}, null, null], 'xyz'), 1000);
   t.is(aloneOf(cover), 'x');
-  t.is(cover.excusable, null);
+  t.is(cover.excludable, null);
 });

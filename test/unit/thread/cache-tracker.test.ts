@@ -16,8 +16,8 @@ import { locationOf } from '../../helpers/shared/item-connection.ts';
 
 const location = locationOf('k');
 
-function itemOf(ticket: number, size = 1): Item {
-  return { ticket, value: new Uint8Array(size), expiresMs: NO_EXPIRY };
+function itemOf(itemVersion: number, size = 1): Item {
+  return { itemVersion, value: new Uint8Array(size), expiresMs: NO_EXPIRY };
 }
 
 function open(bytesMax?: number) {
@@ -59,21 +59,23 @@ function open(bytesMax?: number) {
       tracker.onUnlocked(location.recordKey);
     },
     /** Returns the version that the client would read from its cache, or `null`. */
-    validTicket() {
+    validVersion() {
       const found = cached.get(location.recordKey);
-      return found !== undefined && stamps[found.slot] === found.stamp ? found.item.ticket : null;
+      return found !== undefined && stamps[found.slot] === found.stamp
+        ? found.item.itemVersion
+        : null;
     },
   };
 }
 
 test('client cache: an item is cached from its second read until a write locks its key', async (t) => {
-  const { tracker, read, validTicket } = open();
+  const { tracker, read, validVersion } = open();
   await read();
-  t.is(validTicket(), null);
+  t.is(validVersion(), null);
   await read();
-  t.is(validTicket(), 1);
+  t.is(validVersion(), 1);
   tracker.onLocked(location.recordKey);
-  t.is(validTicket(), null);
+  t.is(validVersion(), null);
 });
 
 test('the result of a read that overlaps a write or a clear is not cached', async (t) => {
@@ -99,27 +101,27 @@ test('the result of a read that overlaps a write or a clear is not cached', asyn
     const read = opened.read();
     during();
     await read;
-    t.is(opened.validTicket(), null, title);
+    t.is(opened.validVersion(), null, title);
   }
 });
 
 test('client cache: the host pushes changes only while the client keeps requesting the item', async (t) => {
-  const { tracker, read, readTwice, write, validTicket } = open();
+  const { tracker, read, readTwice, write, validVersion } = open();
   await readTwice();
-  for (let ticket = 2; ticket < 20; ticket++) {
+  for (let itemVersion = 2; itemVersion < 20; itemVersion++) {
     tracker.onWrite(location);
-    write(itemOf(ticket));
-    t.is(validTicket(), ticket);
+    write(itemOf(itemVersion));
+    t.is(validVersion(), itemVersion);
   }
   await read();
   for (let count = 1; count <= PUSH_COUNT_MAX + 1; count++) {
     write(itemOf(100 + count));
-    t.is(validTicket(), count <= PUSH_COUNT_MAX ? 100 + count : null);
+    t.is(validVersion(), count <= PUSH_COUNT_MAX ? 100 + count : null);
   }
   await read();
-  t.is(validTicket(), null, 'an item that changes too often is not cached again at once');
+  t.is(validVersion(), null, 'an item that changes too often is not cached again at once');
   await read();
-  t.not(validTicket(), null);
+  t.not(validVersion(), null);
 });
 
 test('the cache is limited in items and in bytes, and evicted items are invalid', async (t) => {
@@ -127,7 +129,7 @@ test('the cache is limited in items and in bytes, and evicted items are invalid'
     [SLOT_COUNT + 10, 1],
     [CACHE_BYTES_MAX / VALUE_BYTES_MAX + 10, VALUE_BYTES_MAX],
   ] as const) {
-    const { cached, readTwice, validTicket } = open();
+    const { cached, readTwice, validVersion } = open();
     await readTwice();
     const first = cached.get(location.recordKey)!;
     const item = itemOf(1, size);
@@ -135,7 +137,7 @@ test('the cache is limited in items and in bytes, and evicted items are invalid'
     t.true(cached.size > 0 && cached.size < 20, `${cached.size} items`);
     // The client may not have received the update that clears its cache.
     cached.set(first.key, first);
-    t.is(validTicket(), null);
+    t.is(validVersion(), null);
   }
 });
 
@@ -180,13 +182,13 @@ test('client cache: caching stops if the invalidation file fails while a full ca
 });
 
 test('an item that the nodes may have garbage-collected before its expiry is not cached', async (t) => {
-  const { state, tracker, readTwice, validTicket } = open();
+  const { state, tracker, readTwice, validVersion } = open();
   state.latest = { ...itemOf(1), expiresMs: 5000 };
   await readTwice();
   tracker.clearIfCollectedEarly(1000);
-  t.is(validTicket(), 1);
+  t.is(validVersion(), 1);
   state.collectedMs = 5000;
   tracker.clearIfCollectedEarly(1000);
   await readTwice();
-  t.is(validTicket(), null);
+  t.is(validVersion(), null);
 });

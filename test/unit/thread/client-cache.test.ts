@@ -19,7 +19,7 @@ test('client cache: an item is not reported as expired if it expires only after 
       return true;
     };
     const cache = new ClientCache({ holds } as Partial<StampReader> as StampReader);
-    const item = { ticket: 1, value: Uint8Array.of(1), expiresMs };
+    const item = { itemVersion: 1, value: Uint8Array.of(1), expiresMs };
     cache.apply({ type: 'cache', key, slot: 0, stamp: 0, item });
     cache.renewLease(Number.POSITIVE_INFINITY);
     return { found: cache.get(key), wasLive };

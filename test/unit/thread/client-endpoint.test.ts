@@ -81,9 +81,9 @@ test('failover: a client that reconnects keeps the quorum exclusions that the ne
   const { port1, port2 } = new MessageChannel();
   const start = { ...state, address: clientAddress(1), links: [{ threadIndex: 0, port: port1 }] };
   ClientEndpoint.attach(start, endpoint);
-  for (const member of down) endpoint.onNotice({ type: 'member', member, status: 'excused' });
+  for (const member of down) endpoint.onNotice({ type: 'member', member, status: 'excluded' });
   endpoint.arrive(start);
-  // The read is sent only if its quorum leaves the excused nodes out.
+  // The read is sent only if its quorum leaves the excluded nodes out.
   const settings = settingsOf({ n: 3, r: 2, w: 2, strict: true });
   const key = recordKey(bucketPrefix('b'), 'k');
   const read = endpoint.client.get(0 as PartitionId, key, 'quorum', settings);

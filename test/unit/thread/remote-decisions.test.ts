@@ -17,17 +17,17 @@ async function updateAll(
   change: (item: Item, index: number) => number,
   interfere: (index: number) => number = () => 0,
 ) {
-  let [count, ticket] = [0, 0];
+  let [count, itemVersion] = [0, 0];
   let last = Promise.resolve([0]);
   const { items, batches, port } = connectToItems({
     change(_operation, _locations, decide) {
       last = last.then(async () => {
-        count += interfere(ticket);
+        count += interfere(itemVersion);
         const [next] = await decide([
-          { ticket, value: Uint8Array.of(count), expiresMs: NO_EXPIRY },
+          { itemVersion, value: Uint8Array.of(count), expiresMs: NO_EXPIRY },
         ]);
         count = next?.value?.[0] ?? count;
-        return [++ticket];
+        return [++itemVersion];
       });
       return last;
     },
@@ -71,7 +71,7 @@ test("a remote update's speculative result is discarded if another writer has ch
 });
 
 test("a remote update callback that reads the item's version receives the actual version", async (t) => {
-  t.deepEqual((await updateAll(({ ticket }) => ticket)).results, indexes);
+  t.deepEqual((await updateAll(({ itemVersion }) => itemVersion)).results, indexes);
 });
 
 const codecs: readonly [name: string, codec: Codec<unknown>, side: 'host' | 'client'][] = [

@@ -23,8 +23,8 @@ import { connectToItems, locationOf, settings } from '../../helpers/shared/item-
 
 const location = locationOf('k');
 
-function itemOf(ticket: number, bytes: readonly number[] | null): Item {
-  return { ticket, expiresMs: 2 ** 50 + ticket, value: bytes && Uint8Array.from(bytes) };
+function itemOf(itemVersion: number, bytes: readonly number[] | null): Item {
+  return { itemVersion, expiresMs: 2 ** 50 + itemVersion, value: bytes && Uint8Array.from(bytes) };
 }
 
 /** A call that the sequencer has received, and that the test completes. */
@@ -224,7 +224,7 @@ function connectThread(t: ExecutionContext, isSettled: boolean, duringGet = () =
   const sequencer = { isSettled, read: async () => itemOf(1, [1]) };
   const { items, port } = connectToItems(sequencer, {}, { writeStamps, client: { get } as never });
   t.teardown(() => port.close());
-  return { writeStamps, read: async () => (await items.read(location, settings)).ticket };
+  return { writeStamps, read: async () => (await items.read(location, settings)).itemVersion };
 }
 
 test('a thread reads the nodes itself only once the sequencer has no write in doubt', async (t) => {

@@ -33,13 +33,13 @@ export class ClientCache {
     const cached = this.items.get(key);
     if (cached === undefined || this.writeCounts.has(key)) return null;
 
-    const { ticket, value, expiresMs } = cached.item;
+    const { itemVersion, value, expiresMs } = cached.item;
     // Only the host knows whether a change that has seen the item as live is still running.
     if (value !== null && expiresMs <= hostTime.wallMs) return null;
     if (hostTime.nowMs >= this.leaseEndMs) return null;
     if (!this.file.holds(cached.slot, cached.stamp)) return null;
     // The value is copied, because a codec or the application may modify it.
-    return { ticket, value: value && copyBytes(value), expiresMs };
+    return { itemVersion, value: value && copyBytes(value), expiresMs };
   }
 
   /** Extends the lease. Call this when the host has responded to a request sent at `sentMs`. */

@@ -253,9 +253,9 @@ export function decodeListed<T, K extends MapKey, Listed>(
 export function listedItem<T, K extends MapKey>(
   key: K,
   value: T,
-  { ticket, expiresMs }: Item,
+  { itemVersion, expiresMs }: Item,
 ): ListedItem<T, K> {
-  const version = versionOf(ticket);
+  const version = versionOf(itemVersion);
   return { key, value, version, expiresMs: expiresMs === NO_EXPIRY ? null : expiresMs };
 }
 

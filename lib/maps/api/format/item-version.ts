@@ -15,8 +15,8 @@ export function versionOf(version: number): string {
   return high.toString(36) + (low | 0).toString(36).padStart(LOW_DIGIT_COUNT, '0');
 }
 
-export function checkVersion(version: string, { value, ticket }: Item): void {
-  if (version === versionOf(value === null ? 0 : ticket)) return;
+export function checkVersion(version: string, { value, itemVersion }: Item): void {
+  if (version === versionOf(value === null ? 0 : itemVersion)) return;
   if (typeof version !== 'string' || !/^[0-9a-z]{1,11}$/.test(version)) {
     throw invalidOption('ifVersion', version, 'a version string from entry() or set()');
   }

@@ -31,7 +31,7 @@ export interface DecodedValue {
 }
 
 /** Stands for an item that a listing of keys has not read. */
-const UNREAD: Item = { ticket: 0, value: null, expiresMs: 0 };
+const UNREAD: Item = { itemVersion: 0, value: null, expiresMs: 0 };
 
 /** A window grows only with the values that are read, so a listing of keys checks its entries in groups of this size. */
 const TRUSTED_GROUP = { countMax: 1024 };

@@ -17,14 +17,15 @@ export function resultOf(
   readAgain: () => Promise<Item>,
   passed: Item | null = null,
 ): Item | Promise<Item> {
-  if (get.result !== null) return get.result.ticket === found.ticket ? found : ownCopy(get.result);
+  if (get.result !== null)
+    return get.result.itemVersion === found.itemVersion ? found : ownCopy(get.result);
   const open: Read[] = [];
   let call: Read | null = get;
   for (; call !== null && call.result === null; call = call.earlierGet) open.push(call);
   const known = call === null || call.result === passed ? null : call.result;
   if (known !== null && !areComparable(known, found))
     return readAgain().then((item) => resultOf(get, item, readAgain, known));
-  const isOlder = known !== null && found.ticket < known.ticket;
+  const isOlder = known !== null && found.itemVersion < known.itemVersion;
   const result = isOlder ? known : ownCopy(found);
   for (const one of open) [one.result, one.earlierGet] = [result, null];
   return isOlder ? ownCopy(result) : found;
@@ -33,5 +34,5 @@ export function resultOf(
 /** A deleted item can lack a version, so its state may be older or newer than a value. */
 function areComparable(one: Item, other: Item): boolean {
   const isAbsent = one.value === null && other.value === null;
-  return isAbsent || (one.ticket === 0) === (other.ticket === 0);
+  return isAbsent || (one.itemVersion === 0) === (other.itemVersion === 0);
 }

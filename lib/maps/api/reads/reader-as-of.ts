@@ -9,15 +9,15 @@ import type { ItemReader } from '../../contract/store/item-reads.ts';
 /** @param asOfMs The Unix time as of which items count as expired. */
 export function readerAsOf(reader: ItemReader, asOfMs: number): ItemReader {
   // A get omits the value of an expired item, but still returns its expiry time.
-  const mayHaveExpired = ({ ticket, value, expiresMs }: Item): boolean =>
-    value === null && ticket !== 0 && expiresMs > asOfMs;
+  const mayHaveExpired = ({ itemVersion, value, expiresMs }: Item): boolean =>
+    value === null && itemVersion !== 0 && expiresMs > asOfMs;
   const restore = async ({ recordKey, partition }: ItemLocation, item: Item): Promise<Item> => {
     if (!mayHaveExpired(item)) return item;
     // Unlike a read from the snapshot, a scan also works on a full disk.
     const range = { ...rangeOfKey(recordKey), home: partition, isHomeOnly: true };
     // Another write may still be pending. The listing undoes it.
     for await (const batch of reader.list({ ...range, order: 'ascending', limit: 1, asOfMs }))
-      for (const found of batch) if (found.item.ticket === item.ticket) return found.item;
+      for (const found of batch) if (found.item.itemVersion === item.itemVersion) return found.item;
     return item;
   };
   return {

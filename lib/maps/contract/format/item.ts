@@ -40,9 +40,9 @@ export interface ItemWrite extends ItemValue {
 export interface Item extends ItemValue {
   /**
    * The item's version: the sequence number of its last write in a cluster, or its etag in a table.
-   * It is 0 if there is no record. The name `ticket` is part of the protocol between processes.
+   * It is 0 if there is no record.
    */
-  readonly ticket: number;
+  readonly itemVersion: number;
 }
 
 /** The newest write in an item's record, with what the read learned about that record. */
@@ -86,7 +86,7 @@ export function findItem(record: Uint8Array | null, isOnMajority: boolean): Foun
 }
 
 function writeIn({ value, expiresMs }: DottedSibling, isOnMajority: boolean): FoundItem {
-  if (value === null) throw new MalformedError('an item without a ticket');
+  if (value === null) throw new MalformedError('an item without a itemVersion');
   const reader = new ByteReader(value);
   const isHeld = reader.uint8() === ItemTag.held;
   const sequenceNumber = reader.varint();
@@ -115,22 +115,22 @@ export function findOverridden(record: Uint8Array): ItemWrite[] | null {
  * @throws {MalformedError}
  */
 export function currentItem(record: Uint8Array, time: { readonly wallMs: number }): Item {
-  let ticket = 0;
+  let itemVersion = 0;
   let value: Uint8Array | null = null;
   let expiresMs = 0;
   for (const sibling = new SiblingCursor(record); sibling.next(); ) {
     const { valueStart, valueLength } = sibling;
-    if (valueLength < 0) throw new MalformedError('an item without a ticket');
+    if (valueLength < 0) throw new MalformedError('an item without a itemVersion');
     const reader = new ByteReader(record, valueStart, valueStart + valueLength);
     const isHeld = reader.uint8() === ItemTag.held;
     const sequenceNumber = reader.varint();
-    if (sequenceNumber <= ticket) continue;
-    ticket = sequenceNumber;
+    if (sequenceNumber <= itemVersion) continue;
+    itemVersion = sequenceNumber;
     value = isHeld ? reader.raw(reader.remaining) : null;
     expiresMs = sibling.expiresMs;
   }
   const isLive = expiresMs === NO_EXPIRY || expiresMs > time.wallMs;
-  return { ticket, value: isLive ? value : null, expiresMs };
+  return { itemVersion, value: isLive ? value : null, expiresMs };
 }
 
 /** Returns a write that deletes an item. */
@@ -145,12 +145,12 @@ export function hasSameValue(one: ItemValue, other: ItemValue): boolean {
 
 /** Returns an item as of the given time, with a `null` value if it has expired by then. */
 export function itemAt({ sequenceNumber, value, expiresMs }: ItemWrite, wallMs: number): Item {
-  return { ticket: sequenceNumber, value: expiresMs > wallMs ? value : null, expiresMs };
+  return { itemVersion: sequenceNumber, value: expiresMs > wallMs ? value : null, expiresMs };
 }
 
 /** Returns a write as an item, without checking whether it has expired. */
 export function writeAsItem({ sequenceNumber, value, expiresMs }: ItemWrite): Item {
-  return { ticket: sequenceNumber, value, expiresMs };
+  return { itemVersion: sequenceNumber, value, expiresMs };
 }
 
 /** True if an item has expired, but its value is still stored. */

@@ -198,5 +198,5 @@ function slowNodeError(cause: unknown): RingletError {
 /** A node that is excluded from quorums after a disk failure may have an in-doubt write too. */
 function withAllReplicas(settings: RequestSettings): RequestSettings {
   const replication = { ...settings.replication, r: ALL_REPLICAS } as const;
-  return { ...settings, replication, countsExcused: true };
+  return { ...settings, replication, countsExcluded: true };
 }

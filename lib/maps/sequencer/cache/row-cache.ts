@@ -391,8 +391,8 @@ export class RowCache implements WriteObserver {
 /** Returns the newest write in a record, even if it has expired. Its value is a view into the record. */
 export function newestWriteOf(record: Uint8Array | null): ItemWrite {
   if (record === null) return NO_ITEM;
-  const { ticket, value, expiresMs } = currentItem(record, BEFORE_ALL);
-  return { sequenceNumber: ticket, value, expiresMs };
+  const { itemVersion, value, expiresMs } = currentItem(record, BEFORE_ALL);
+  return { sequenceNumber: itemVersion, value, expiresMs };
 }
 
 function bytesOf(key: RecordKey, { value }: ItemWrite): number {

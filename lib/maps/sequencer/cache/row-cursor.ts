@@ -18,7 +18,7 @@ import { COMPLETE, KNOWN, LISTED, NO_PARTITION, type Rows, STATE_MASK, USED } fr
 const USED_COUNT_MAX = 1024;
 
 /** Stands for the item of a row whose value the scan does not need. */
-const UNREAD: Item = { ticket: 0, value: null, expiresMs: 0 };
+const UNREAD: Item = { itemVersion: 0, value: null, expiresMs: 0 };
 
 export class RowCursor {
   /** True once the cursor has reached the end of its range. */
@@ -81,7 +81,11 @@ export class RowCursor {
     }
     const item = scan.keysOnly
       ? UNREAD
-      : { ticket: table.sequenceNumberOf(position), value: table.copyValue(position), expiresMs };
+      : {
+          itemVersion: table.sequenceNumberOf(position),
+          value: table.copyValue(position),
+          expiresMs,
+        };
     return { key, partition, item, expiresMs, isKnownToExist: true };
   }
 

@@ -80,7 +80,7 @@ function publish(listener: ChangeListener, written: WrittenItem): void {
   let before = found?.value ?? null;
   if (before !== null && found!.expiresMs <= seenMs) {
     // The old value had expired without being reported, so its expiry is published first.
-    const item = { ticket: found!.sequenceNumber, value: null, expiresMs: found!.expiresMs };
+    const item = { itemVersion: found!.sequenceNumber, value: null, expiresMs: found!.expiresMs };
     listener.onChange({ recordKey, item, before, isInitial: false }, location, true);
     before = null;
   } else if (before !== null && listener.hasOmitted?.(recordKey, found!.expiresMs)) before = null;

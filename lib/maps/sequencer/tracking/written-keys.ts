@@ -79,10 +79,10 @@ export function confirmScanned(
   scanned: ScannedItem | ScannedKey | undefined,
 ): FoundItem | null {
   if (!(scanned?.written instanceof WrittenKeys && 'item' in scanned)) return null;
-  const { ticket, value, expiresMs } = scanned.item;
+  const { itemVersion, value, expiresMs } = scanned.item;
   // A scan omits an expired value, which still has index entries.
   if (!scanned.written.confirm(tracker, key, expiresMs) || value === null) return null;
-  return { sequenceNumber: ticket, value, expiresMs, isOnMajority: false };
+  return { sequenceNumber: itemVersion, value, expiresMs, isOnMajority: false };
 }
 
 /** Returns true if the item of a scanned key certainly still exists. See {@link WrittenKeys.confirm}. */

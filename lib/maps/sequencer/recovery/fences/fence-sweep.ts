@@ -180,7 +180,7 @@ export class FenceSweep {
   private *keep(item: Voided, kept: Set<Voided>): Steps<void> {
     const { value, expiresMs } = item.writes.at(-1)!;
     const decide: Decide = ([current]) => [
-      current!.ticket > item.replacement.sequenceNumber
+      current!.itemVersion > item.replacement.sequenceNumber
         ? null
         : { value, ttlMs: NO_EXPIRY, expiresMs },
     ];

@@ -49,7 +49,7 @@ import type { FenceTable } from './fence-table.ts';
 import { type KeyPage, listKeys, mayBeVoid } from './key-pages.ts';
 
 interface RangeFencesOptions {
-  readonly client: Pick<Client, 'ring' | 'startScan' | 'outageCount' | 'isAnyExcused'> &
+  readonly client: Pick<Client, 'ring' | 'startScan' | 'outageCount' | 'isAnyExcluded'> &
     Partial<Pick<Client, 'replicaCountsOf'>>;
   readonly time: StepTime;
   readonly requests: ItemRequests;
@@ -219,7 +219,7 @@ export class RangeFences {
     const { outageCount } = client;
     const { addedCount } = table;
     // If one of two disks continues alone, it may be the outdated one.
-    if (client.isAnyExcused) return false;
+    if (client.isAnyExcluded) return false;
     const kept: Kept = new Map();
     for (const [key, { location }] of this.unconfirmed) kept.set(key, location);
     this.kept.add(kept);
