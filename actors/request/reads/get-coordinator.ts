@@ -22,6 +22,7 @@
  * 5. A key that a majority has lost to corruption never reads as absent or stale (`gapVerdict`).
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
 import { vectorOf } from '../../../lib/core/clock/version-set.ts';
 import { descends } from '../../../lib/core/clock/version-vector.ts';
 import {
@@ -37,6 +38,7 @@ import { createTally, receivedCount, type Tally } from '../../../lib/core/protoc
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
+import { nodeAt } from '../node-selection.ts';
 import { readResultOf } from '../replica-server.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { resendDelayMs } from '../request-policy.ts';
@@ -127,6 +129,10 @@ export class GetCoordinator extends ReadCoordinator<CoordinatedGet> {
     context.probe.sometimes('coordinator: the local replica is corrupt', isCorrupt);
     // A read for read repair sends no digest, so that each node also verifies its value.
     if (held !== null && !isCorrupt && slot < read.owners.length && !read.queriesAll) {
+      assert(
+        read.core.tally.outstanding === 1,
+        'the expected digest is chosen before any request is sent',
+      );
       const usesDigest =
         held.record.length >= DIGEST_READ_BYTES_MIN ||
         context.probe.buggify('coordinator: send the digest of a small record');
@@ -164,6 +170,7 @@ export class GetCoordinator extends ReadCoordinator<CoordinatedGet> {
       const { request: read, core, slot } = waiters[index]!;
       // The reply may belong to a read that has since ended or restarted.
       if (read.state === 'ended' || read.core !== core) continue;
+      assert(nodeAt(read, slot) === source, 'a reply counts only for its sender');
       if (isRejected) this.onRejected(context, read, slot, status);
       else this.onResponse(context, source, read, slot, answers[index - first]!);
     }
@@ -313,6 +320,20 @@ export class GetCoordinator extends ReadCoordinator<CoordinatedGet> {
     const { ownLoad, admission, pending } = this.shared;
     const { client, message, core, startedMs } = read;
     const record = status === 'found' ? mergedOf(read) : null;
+    if (status === 'found' || status === 'missing') {
+      const { succeeded, needed, primariesSucceeded, primariesNeeded } = core.tally;
+      assert(succeeded >= needed, 'a successful get has R replies');
+      assert(
+        primariesSucceeded >= primariesNeeded,
+        'a successful get has PR replies from replica nodes',
+      );
+    }
+    if (status === 'found')
+      assert(record !== null, 'a get that has found its key returns a record');
+    if (status === 'missing') {
+      assert(core.corruptCount === 0, 'a key with a corrupt replica does not read as absent');
+      assert(!read.awaitsRing, 'a key does not read as absent in an outdated ring');
+    }
     this.release(read);
     const reply = clientGetReply({
       requestId: message.requestId,
@@ -371,9 +392,14 @@ export class GetCoordinator extends ReadCoordinator<CoordinatedGet> {
     read.endMs = context.nowMs + LATE_REPLY_MS + this.shared.zones.roundTripMs;
     read.state = 'answered';
     this.answered.add(read);
+    assert(
+      this.answered.count <= this.shared.coordinatorCountMax,
+      'the number of gets that await late replies stays within its limit',
+    );
   }
 
   private end(context: Context, read: CoordinatedGet): void {
+    assert(read.state !== 'unanswered', 'a get ends only after its response');
     if (read.state === 'answered') this.answered.remove(read);
     read.state = 'ended';
     this.shared.readRepair.repair(context, read);

@@ -19,6 +19,7 @@
  * 4. A read does not wait for unresponsive nodes while a live replica node has not been queried.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
 import { requestStalled } from '../../../lib/core/protocol/messages.ts';
 import {
   abandon,
@@ -83,12 +84,17 @@ export abstract class ReadCoordinator<Read extends CoordinatedRead> implements R
       return;
     }
     this.unanswered.add(read);
+    assert(
+      shared.ownLoad.waitingCount < shared.coordinatorCountMax,
+      'the number of waiting requests stays within its limit',
+    );
     shared.ownLoad.waitingCount++;
     this.restart(context, read);
   }
 
   /** Discards any replies, and queries the nodes in a new attempt. */
   protected restart(context: Context, read: Read): void {
+    assert(read.state === 'unanswered', 'a read does not restart after its response');
     const { owners, voters, readQuorum } = read;
     // A new ring may have fewer than PR replica nodes. The read then fails in `checkQuorum`.
     const primaryQuorum = Math.min(read.primaryQuorum, owners.length);
@@ -137,6 +143,8 @@ export abstract class ReadCoordinator<Read extends CoordinatedRead> implements R
 
   /** Removes a read that is about to get its response. */
   protected release(read: Read): void {
+    assert(read.state === 'unanswered', 'a read gets only one response');
+    assert(this.shared.ownLoad.waitingCount > 0, 'an unanswered read counts as waiting');
     read.state = 'ended';
     this.unanswered.remove(read);
     this.shared.ownLoad.waitingCount--;

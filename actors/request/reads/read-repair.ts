@@ -11,6 +11,7 @@
  * 2. No size limit prevents a repair, and no version is truncated.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
 import { copyBytes } from '../../../lib/core/base/bytes.ts';
 import { withReplicationFactor } from '../../../lib/core/clock/version-set.ts';
 import { type ReplicaWrite, replicaPut } from '../../../lib/core/protocol/messages.ts';
@@ -43,6 +44,10 @@ export class ReadRepair {
     if (isOld) return;
     const found = mergedRecord(core);
     if (found === null) return;
+    assert(
+      core.epoch === core.epochMax,
+      'read repair merges only records of the latest reported GC epoch',
+    );
     const merged = withReplicationFactor(found, replicationFactor);
     context.probe.sometimes('read repair: a key gets more replicas', merged !== found);
     const stale = staleSlots(core, merged);

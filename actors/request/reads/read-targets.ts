@@ -3,6 +3,7 @@
  * fallback nodes replace those that are down. A method returns `false` if it found no node to query.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
 import {
   addFallback,
   markSent,
@@ -117,8 +118,21 @@ export class ReadTargets<Read extends CoordinatedRead> {
   }
 
   queryAsFallback(context: Context, read: Read, node: ActorAddress): void {
+    assert(
+      !read.isStrict || read.isSearching,
+      'a strict read queries fallback nodes only for its session',
+    );
+    assert(
+      !read.owners.includes(node) && !read.fallbacks.includes(node),
+      'a node counts only once toward a read quorum',
+    );
     read.fallbacks = [...read.fallbacks, node];
-    this.query(context, read, addFallback(read.core.tally));
+    const slot = addFallback(read.core.tally);
+    assert(
+      nodeAt(read, slot) === node,
+      'the fallback nodes of a read match the slots of its tally',
+    );
+    this.query(context, read, slot);
   }
 
   /** Queries a fallback node in place of a replica node that is unresponsive but not yet down. */
@@ -154,6 +168,7 @@ export class ReadTargets<Read extends CoordinatedRead> {
   }
 
   private send(context: Context, read: Read, slot: number): void {
+    assert(read.state === 'unanswered', 'a read queries no node after its response');
     const node = nodeAt(read, slot);
     if (node === context.self) return this.reader.readLocally(context, read, slot);
     read.sentMs = context.nowMs;

@@ -5,6 +5,7 @@ import type {
   RecordKey,
   RequestId,
 } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
 import type { VersionVector, VersionVectorEntry } from '../../../lib/core/clock/version-vector.ts';
 import type { StoreProgress } from '../../../lib/core/protocol/messages.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
@@ -78,10 +79,16 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
  * quorum tally.
  */
 export function addFallbackFor(
-  { fallbacks, core }: CoordinatedPut,
+  { isStrict, owners, fallbacks, core }: CoordinatedPut,
   fallback: ActorAddress,
   owner: number,
 ): number {
+  assert(!isStrict, 'a strict write uses no fallback node');
+  assert(owner >= 0 && owner < owners.length, 'a fallback node stands in for a replica node');
+  assert(
+    !owners.includes(fallback) && !fallbacks.includes(fallback),
+    'a node counts only once toward a write quorum',
+  );
   fallbacks.push(fallback);
   return addFallbackSlot(core, owner);
 }

@@ -30,6 +30,7 @@
  * 7. A write with a local quorum goes to all replica nodes, but only those in its zone count.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
 import { EMPTY_VECTOR } from '../../../lib/core/clock/version-vector.ts';
 import { deferredReplicaOf } from '../../../lib/core/protocol/deferred-fsync.ts';
 import {
@@ -52,7 +53,7 @@ import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
-import { countUp, slotOf } from '../node-selection.ts';
+import { countUp, nodeAt, slotOf } from '../node-selection.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { isStalled, rejectionReason, resendDelayMs, surveyIfShort } from '../request-policy.ts';
 import type { RequestServices } from '../request-services.ts';
@@ -168,10 +169,20 @@ export class PutCoordinator {
 
     // 3. Queue the record for the other replica nodes. It is sent at the end of the turn.
     this.replicate(context, request, own, message);
+    const { succeeded, outstanding, failed, states } = core.tally;
+    assert(succeeded === 1, 'a new write counts only the replica of its coordinator');
+    assert(
+      succeeded + outstanding + failed === states.length,
+      'a write contacts every replica node that is not down',
+    );
 
     // 4. The local replica may already satisfy the quorum. Otherwise, the client gets its response
     //    once enough nodes have replied.
     this.unanswered.add(request);
+    assert(
+      ownLoad.waitingCount < this.shared.coordinatorCountMax,
+      'the number of waiting requests stays within its limit',
+    );
     ownLoad.waitingCount++;
     this.advance(context, request);
   }
@@ -263,6 +274,7 @@ export class PutCoordinator {
     for (let index = 0; index < waiters.length; index++) {
       const { request, slot } = waiters[index]!;
       if (request.state === 'ended') continue;
+      assert(nodeAt(request, slot) === source, 'an acknowledgment counts only for its sender');
       const { status, epoch } = statusOfWrite(reply, index);
       // `stale` means that a GC round began after the record was read. The coordinator then sends
       // the node the current record.
@@ -342,6 +354,8 @@ export class PutCoordinator {
     const { ownLoad, admission, peers } = this.shared;
     const { client, clientRequestId: requestId, owners, core, after, dot } = request;
     const { needed } = core.tally;
+    assert(request.state === 'unanswered', 'a write gets only one response');
+    assert(ownLoad.waitingCount > 0, 'an unanswered write counts as waiting');
     this.unanswered.remove(request);
     this.answered.add(request);
     request.state = 'answered';
@@ -352,6 +366,19 @@ export class PutCoordinator {
       status === 'quorum-unmet' && countUp(peers, owners) >= needed,
     );
     const isStored = status === 'stored';
+    if (isStored) {
+      const { tally, quorum } = core;
+      assert(tally.succeeded >= quorum.leastNeeded, 'an acknowledged write has W replicas');
+      assert(
+        tally.primariesSucceeded >= quorum.leastPrimaries,
+        'an acknowledged write is on PW replica nodes',
+      );
+    } else {
+      assert(
+        status === 'quorum-unmet' || status === 'timeout',
+        'a write that was stored never fails definitely',
+      );
+    }
     context.send(
       client,
       clientPutReply({
@@ -376,6 +403,7 @@ export class PutCoordinator {
    */
   private end(context: Context, request: CoordinatedPut): void {
     if (request.state === 'ended') return;
+    assert(request.state === 'answered', 'a write ends only after its response');
     request.state = 'ended';
     this.answered.remove(request);
     if (!isEveryReplicaSafe(request.core)) this.targets.scheduleRepair(context, request);

@@ -3,6 +3,7 @@
  * hint on a fallback node (Dynamo §4.6), resent, or left to anti-entropy.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
 import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
 import { counterOf } from '../../../lib/core/clock/version-vector.ts';
 import type {
@@ -131,9 +132,16 @@ export class PutTargets {
     { record, epoch }: SentRecord,
   ): void {
     const { owners, partition, key, core } = request;
+    const node = nodeAt(request, slot);
+    assert(request.state !== 'ended', 'a write that has ended sends nothing');
+    assert(node !== context.self, 'a coordinator does not send a write to itself');
+    assert(
+      core.tally.states[slot] === ReplyState.inFlight,
+      'a write is sent only to a node whose reply is outstanding',
+    );
     const hintFor = slot < owners.length ? null : owners[ownerOf(core, slot)]!;
     const copy = { partition, key, epoch, hintFor, record };
-    this.batches.add(context, nodeAt(request, slot), request, slot, 'synced', copy, record.length);
+    this.batches.add(context, node, request, slot, 'synced', copy, record.length);
   }
 
   /**
