@@ -37,6 +37,7 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import { HybridClock } from '../../lib/core/clock/hybrid-clock.ts';
 import {
@@ -66,6 +67,7 @@ import {
 import {
   type ActorId,
   counterOf,
+  descends,
   joinVectors,
   VECTOR_COUNT_MAX,
   type VersionVector,
@@ -323,6 +325,10 @@ export class Replica {
     // version vectors that it writes.
     const isForced =
       context.probe.buggify('replica: renew the incarnation') && context.random.chance(1 / 128);
+    assert(
+      !isCorrupt || floor.isIncarnationRetired,
+      'a write over a corrupt record takes a new incarnation',
+    );
     if ((floor.isIncarnationRetired || isForced) && !floor.renewIncarnation(context.random)) {
       return DISK_FULL;
     }
@@ -398,6 +404,8 @@ export class Replica {
     // 3. The writer gets the context of the whole record only if no other value remains. Otherwise,
     //    its next write would replace values that it has not seen.
     const dot = { actor, counter: counterOf(vector, actor) };
+    assert(dot.counter > counterFloor, 'a new dot is above the dots of all removed records');
+    assert(descends(vector, known), 'a write keeps the history of the record that it replaces');
     const seen = isOnlyValue(updated, dot) ? vector : [];
     const next = { record: encodeVersionSet(updated), vector, dot };
     const isAdded = count > Math.max(1, siblingCount(left)) && isBucketKey(key) && !put.isImport;
@@ -416,6 +424,9 @@ export class Replica {
     seen: VersionVector,
     complete: RecordSummary | undefined,
   ): CoordinateResult {
+    const { floor } = this.options;
+    assert(dot.actor === floor.actor, 'a new dot belongs to the current incarnation');
+    assert(!floor.isIncarnationRetired, 'a retired incarnation issues no dot');
     const status = this.storeRecord(context, partition, key, before, record, hintFor, complete);
     if (status !== 'stored') return { status };
     this.onClientWrite(partition, key);
@@ -476,6 +487,10 @@ export class Replica {
       return 'stale';
     }
     if (epoch > ownEpoch && !this.observeEpoch(context, partition, epoch)) return 'disk-full';
+    assert(
+      epoch === metadata.epochOf(partition),
+      'a record is merged only in the GC epoch in which it was read',
+    );
 
     // 2. Read the local record or hint. An existing own record is updated in place, as in
     //    `coordinate`.
@@ -531,11 +546,23 @@ export class Replica {
       return 'disk-full';
     if (incoming.lastWriterWins) this.observeTimestamp(context, incoming);
     const joined = current === null ? incoming : mergeVersionSets(current, incoming);
+    assert(
+      current === null || descends(contextOf(joined), contextOf(current)),
+      'a merge keeps the history of the local record',
+    );
     const merged = isBucketKey(key) ? joined : withoutReplacedWrites(joined);
     const hasNewData = merged !== current;
     if (!hasNewData && hintFor === null) return this.confirmStored(partition, key);
     if (contextOf(merged).length > VECTOR_COUNT_MAX) return 'overloaded';
     context.probe.sometimes('replica: a merge combines concurrent versions', merged !== incoming);
+    assert(
+      complete === undefined || merged === incoming,
+      'the truncated values of an outline are never stored',
+    );
+    assert(
+      stored !== CORRUPT || this.options.floor.isIncarnationRetired,
+      'a merge over a corrupt record retires the incarnation',
+    );
     const bytes = merged === incoming ? record : encodeVersionSet(merged);
     // A hint is stored again even if its record is unchanged, because it may gain a target.
     const status = this.storeRecord(context, partition, key, stored, bytes, hintFor, complete);
@@ -740,7 +767,13 @@ export class Replica {
       if (!removal.discardSuspect(context, outdated)) return false;
       this.counters.emptiedCount += outdated.length;
     }
-    return epochs.every(([partition, epoch]) => metadata.raiseEpoch(partition, epoch));
+    return epochs.every(([partition, epoch]) => {
+      assert(
+        !metadata.suspects.has(partition) || epoch <= this.epochOf(partition),
+        'suspect records are discarded before a later GC epoch is adopted',
+      );
+      return metadata.raiseEpoch(partition, epoch);
+    });
   }
 
   // ---------------------------------------------------------------- detecting data loss (amnesia)
