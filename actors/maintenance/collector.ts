@@ -71,6 +71,7 @@ import {
   type PartitionId,
   type RequestId,
 } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 import { NO_BYTES } from '../../lib/core/base/bytes.ts';
 import type { Background } from '../../lib/core/config/background.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
@@ -263,6 +264,7 @@ export class Collector {
   // ---------------------------------------------------------------------------- leading a GC round
 
   private sendPrecheck(context: Context, found: FoundKeys): void {
+    assert(this.round === null, 'a node leads one GC round at a time');
     const { partition, keys } = found;
     // Skipping the precheck simulates a member that passes it but acquires stale data before the
     // keys are confirmed.
@@ -295,6 +297,10 @@ export class Collector {
   private beginRound(context: Context, found: FoundKeys): void {
     const { metadata, ids, store, ring } = this.options;
     const { partition } = found;
+    assert(
+      this.round === null || (this.round.phase === 'clearing' && this.round.waiting.size === 0),
+      'a GC round begins only after all members have answered its precheck',
+    );
     this.round = null;
     // Like every other member, the leader reads its tombstones again in the same turn in which it
     // raises the GC epoch.
@@ -311,6 +317,11 @@ export class Collector {
       this.fail(context);
       return;
     }
+    assert(
+      metadata.epochOf(partition) === epoch,
+      'the leader stores the epoch before it asks the members',
+    );
+    assert(digests.length === keys.length * DIGEST_BYTES, 'each key of a GC round has a digest');
     this.counts.collectionCount++;
     this.round = {
       requestId: ids.take(),
@@ -334,6 +345,11 @@ export class Collector {
   /** Sends the current phase's request to these members, and waits for their replies. */
   private broadcast(context: Context, round: GcRound, members = this.others): void {
     const { phase, requestId, partition, epoch, digests, entryExpiriesMs, waiting } = round;
+    assert(round === this.round, 'only the current GC round sends requests');
+    assert(
+      (phase === 'clearing') === (epoch === 0),
+      'a request has the epoch 0 exactly if it is a precheck',
+    );
     const keys = phase === 'clearing' ? [] : round.keys;
     const named = { requestId, partition, epoch, keys, digests };
     const message =
@@ -390,6 +406,11 @@ export class Collector {
    * stale data of the partition.
    */
   private removeConfirmed(context: Context, round: GcRound): void {
+    assert(
+      round === this.round && round.phase === 'asking',
+      'the removal of keys follows their confirmation',
+    );
+    assert(round.waiting.size === 0, 'keys are removed only after all members have replied');
     const { keys, digests } = confirmedOf(round);
     const unconfirmedCount = round.keys.filter(
       (_, index) => !hasBit(round.confirmed, index),
@@ -421,6 +442,14 @@ export class Collector {
 
   /** Removes the leader's own tombstones, after all other replica nodes have removed theirs. */
   private finishRound(context: Context, round: GcRound): void {
+    assert(
+      round.phase === 'removing' && round.waiting.size === 0,
+      'the leader removes its tombstones last',
+    );
+    assert(
+      this.options.metadata.epochOf(round.partition) >= round.epoch,
+      'the leader knows the epoch in which it removes tombstones',
+    );
     const { removedCount, isComplete } = this.participant.remove(context, round.partition, round);
     context.probe.sometimes('tombstone GC: tombstones are removed', removedCount > 0);
     if (!isComplete) this.search.markRemainder();

@@ -13,6 +13,7 @@
  * 3. A record is removed only if it still matches the digest that the leader sent.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 import { NO_BYTES } from '../../lib/core/base/bytes.ts';
 import { decodeVersionSet, expiryOf } from '../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
@@ -132,12 +133,18 @@ export class GcParticipant {
   }
 
   private createReply(context: Context, message: CollectCheck): CollectCheckReply {
-    const { metadata, store, ring } = this.options;
+    const { metadata, store, ring, hints } = this.options;
     const { requestId, partition, epoch } = message;
+    const knownEpoch = metadata.epochOf(partition);
     // Epoch 0 marks a precheck, which starts no GC round and only asks whether this member may have
     // stale data of the partition.
     const isSaved = epoch === 0 || this.saveEpoch(context, partition, epoch);
     const isClear = isSaved && this.isClear(partition);
+    assert(!isClear || !hints.hasAny(partition), 'a member that holds a hint is not clear');
+    if (isClear && epoch > 0) {
+      assert(knownEpoch < epoch, 'a member that already knew the epoch is not clear');
+      assert(metadata.epochOf(partition) === epoch, 'a member that is clear has stored the epoch');
+    }
     const confirmed = isClear ? this.confirm(context, message) : NO_BYTES;
     const retained = isClear ? findRetained(store, ring.ring, message) : NO_BYTES;
     return collectCheckReply({

@@ -26,7 +26,7 @@ import {
   type RecordKey,
   type RequestId,
 } from '../../lib/core/base/address.ts';
-import { unreachable } from '../../lib/core/base/assert.ts';
+import { assert, unreachable } from '../../lib/core/base/assert.ts';
 import { backoffMs } from '../../lib/core/base/backoff.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
@@ -367,6 +367,15 @@ export class HintedHandoff {
 
   private send(context: Context, offer: Omit<Delivery, 'sentMs' | 'isOverdue'>): void {
     const { name, target, partition, key, record } = offer;
+    assert(target !== this.options.self, 'a node does not send a hint to itself');
+    assert(
+      !this.deliveryNames.has(name),
+      'a hint has at most one delivery in flight to each target',
+    );
+    assert(
+      this.activeCount < this.options.limits.handoffCountMax,
+      'the number of active deliveries stays within its limit',
+    );
     const requestId = this.tracedHints.tracedId(offer, this.options.ids.take());
     this.deliveries.set(requestId, { ...offer, sentMs: context.nowMs, isOverdue: false });
     this.deliveryNames.add(name);
@@ -451,6 +460,7 @@ export class HintedHandoff {
   }
 
   private markOverdue(delivery: Delivery): void {
+    assert(!delivery.isOverdue && this.activeCount > 0, 'only an active delivery becomes overdue');
     delivery.isOverdue = true;
     this.counters.handoffTimeoutCount++;
     this.overdueCounts[delivery.target]!++;
@@ -459,6 +469,11 @@ export class HintedHandoff {
   }
 
   private forget(requestId: RequestId, { name, target, record, isOverdue }: Delivery): void {
+    assert(this.inFlightCounts[target]! > 0, 'a delivery counts as in flight until it ends');
+    assert(
+      (isOverdue ? this.overdueCounts[target]! : this.activeCount) > 0,
+      'a delivery counts as either overdue or active',
+    );
     this.deliveries.delete(requestId);
     this.deliveryNames.delete(name);
     this.inFlightCounts[target]!--;

@@ -17,6 +17,7 @@ import type {
   PartitionId,
   RecordKey,
 } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 import { ByteReader, ByteWriter, equalBytes } from '../../lib/core/base/bytes.ts';
 import { decodeVersionSet } from '../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
@@ -210,6 +211,11 @@ export class HintTable {
       return 'overloaded';
     }
     if (!this.write(partition, key, stored)) return 'disk-full';
+    // The table may already exceed its limit if the node has restarted with a lower one.
+    assert(
+      before !== null || this.count <= this.options.limits.hintCountMax,
+      'a new hint fits within the limit of the table',
+    );
     if (!isTarget) this.countTargets([target], 1);
     // The corrupt hint may have had other targets, which are now unknown.
     if (before === CORRUPT) this.markDropped(partition);
@@ -363,6 +369,14 @@ export class HintTable {
       this.byPartition.delete(partition);
       this.options.metadata.onHintsGone(partition);
     }
+    assert(
+      hasHints ? held.bytes >= 0 : held.bytes === 0,
+      'the size of a partition is that of its hints',
+    );
+    assert(
+      this.byPartition.size === 0 ? this.count === 0 : this.count >= this.byPartition.size,
+      'the number of hints matches their index',
+    );
   }
 }
 
@@ -379,6 +393,7 @@ function isSameRecord(stored: StoredRecord, record: Uint8Array): boolean {
 }
 
 function encodeHint(record: Uint8Array, targets: readonly ActorAddress[]): Uint8Array {
+  assert(targets.length > 0, 'a stored hint has a target');
   const writer = new ByteWriter(record.length + 8 + 3 * targets.length);
   writer.varint(targets.length);
   for (const target of targets) writer.varint(target);
