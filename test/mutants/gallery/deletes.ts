@@ -14,7 +14,7 @@ export const deleteMutants: readonly Mutant[] = [
   {
     id: 'collected-before-hints',
     bug: 'a tombstone is garbage collected while a hint still holds the deleted value',
-    checkers: ['I2', 'I5'],
+    checkers: ['I2', 'I5', 'assertion'],
     changes: [
       {
         file: collectionMember,
@@ -38,7 +38,7 @@ export const deleteMutants: readonly Mutant[] = [
   {
     id: 'collected-by-time',
     bug: 'a tombstone is garbage collected because of its age, although some replicas have not received it',
-    checkers: ['I2', 'I1', 'I5'],
+    checkers: ['I2', 'I1', 'I5', 'assertion'],
     changes: [
       {
         file: collector,
@@ -106,7 +106,7 @@ export const deleteMutants: readonly Mutant[] = [
   {
     id: 'late-record-is-taken',
     bug: 'a record that was in flight while its tombstone was garbage collected is resurrected',
-    checkers: ['I2', 'I10', 'I5'],
+    checkers: ['I2', 'I10', 'I5', 'assertion'],
     changes: [
       {
         file: replica,

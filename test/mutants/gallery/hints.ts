@@ -23,7 +23,7 @@ export const hintMutants: readonly Mutant[] = [
   {
     id: 'strict-is-sloppy',
     bug: 'a fallback node counts toward a strict quorum, so read and write quorums may not overlap',
-    checkers: ['I8', 'I7'],
+    checkers: ['I8', 'I7', 'assertion'],
     changes: [
       {
         file: putTargets,
@@ -106,7 +106,7 @@ export const hintMutants: readonly Mutant[] = [
   {
     id: 'hints-without-limit',
     bug: 'a node keeps more hints than its limit',
-    checkers: ['I14'],
+    checkers: ['I14', 'assertion'],
     changes: [
       {
         file: hintTable,

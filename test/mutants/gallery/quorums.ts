@@ -29,7 +29,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'one-copy-short',
     bug: 'a write is acknowledged with only W - 1 replicas',
-    checkers: ['I8', 'I7', 'I1'],
+    checkers: ['I8', 'I7', 'I1', 'assertion'],
     changes: [
       {
         file: putCore,
@@ -42,7 +42,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'one-reply-short',
     bug: 'a read returns after only R - 1 replies',
-    checkers: ['I8', 'I7'],
+    checkers: ['I8', 'I7', 'assertion'],
     changes: [
       {
         file: getCore,

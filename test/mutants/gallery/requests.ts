@@ -39,7 +39,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     id: 'unmet-is-definite',
     bug: 'a write that some replicas stored fails with a definite error',
-    checkers: ['I3', 'I18'],
+    checkers: ['I3', 'I18', 'assertion'],
     changes: [
       {
         file: putCore,
@@ -173,7 +173,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     id: 'never-forgotten',
     bug: 'a coordinator keeps a completed write in its table, and responds to it repeatedly',
-    checkers: ['I13', 'I14'],
+    checkers: ['I13', 'I14', 'assertion'],
     changes: [
       {
         file: putCoordinator,

@@ -163,7 +163,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     id: 'damaged-is-none',
     bug: 'a corrupt record counts as missing, so the next write starts a new history',
-    checkers: ['I6', 'I1', 'I8', 'I7'],
+    checkers: ['I6', 'I1', 'I8', 'I7', 'assertion'],
     changes: [
       {
         file: replica,
@@ -303,7 +303,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     id: 'restored-copy-is-kept',
     bug: 'a store that was restored from an old backup keeps records that have since been garbage collected',
-    checkers: ['I2', 'I5'],
+    checkers: ['I2', 'I5', 'assertion'],
     changes: [
       {
         file: replica,

@@ -59,7 +59,7 @@ export const versionMutants: readonly Mutant[] = [
   {
     id: 'clock-truncation',
     bug: 'a version vector is truncated, so a descendant looks concurrent with its ancestor',
-    checkers: ['I5', 'I2', 'I6'],
+    checkers: ['I5', 'I2', 'I6', 'assertion'],
     changes: [
       {
         file: versionSet,
@@ -77,7 +77,7 @@ export const versionMutants: readonly Mutant[] = [
   {
     id: 'merge-takes-incoming',
     bug: 'a replica node overwrites its record with the incoming one instead of merging them',
-    checkers: ['I1', 'I6', 'I8', 'I7', 'I10'],
+    checkers: ['I1', 'I6', 'I8', 'I7', 'I10', 'assertion'],
     changes: [
       {
         file: replica,
