@@ -2,18 +2,36 @@
  * Reads orders from a CSV file with the columns of the UCI "Online Retail" data set. An invalid line
  * is an error, because skipping it would change the workload.
  */
-import type { InvoiceColumns } from '../../lib/cli/demo/carts/invoice-columns.ts';
-import { invoiceLineOf, readRecords, surveyInvoices } from '../../lib/cli/demo/carts/invoices.ts';
 import { show } from '../../lib/core/base/check.ts';
 import { InputError } from '../../lib/terminal/exit.ts';
-import { normalizeName } from '../../lib/terminal/input/csv-table.ts';
+import {
+  type CsvLayout,
+  fieldsOf,
+  normalizeName,
+  readTable,
+} from '../../lib/terminal/input/csv-table.ts';
 import { type Order, type OrderLine, totalOf } from './shop.ts';
 
-/** The columns that an order needs in addition to those of a cart. */
-const DETAILS = ['Description', 'InvoiceDate', 'CustomerID', 'Country'] as const;
+const COLUMNS = [
+  'InvoiceNo',
+  'StockCode',
+  'Description',
+  'Quantity',
+  'InvoiceDate',
+  'UnitPrice',
+  'CustomerID',
+  'Country',
+] as const;
 
-/** The number of lines from which the decimal mark is detected. */
-const SURVEY_LINE_COUNT = 10_000;
+type Row = Record<(typeof COLUMNS)[number], string>;
+
+/** The columns that every line must fill, with the pattern and the description of their values. */
+const FORMS = [
+  ['InvoiceNo', /./, 'an invoice number'],
+  ['StockCode', /./, 'a stock code'],
+  ['Quantity', /^-?\d+(?:\.0+)?$/, 'an integer'],
+  ['UnitPrice', /^-?\d+(?:\.\d+)?$/, 'a number such as 2.55'],
+] as const;
 
 const ISO_DATE = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?)?$/;
 const NO_CUSTOMER = /^(?:|-|#?N\/?A|NaN|NULL|None|\\N)$/i;
@@ -23,23 +41,24 @@ const NO_CUSTOMER = /^(?:|-|#?N\/?A|NaN|NULL|None|\\N)$/i;
  * @throws {InputError} if the file cannot be read, or if a column is missing or a line is invalid
  */
 export async function readInvoiceOrders(file: string, signal: AbortSignal): Promise<Order[]> {
-  const { decimalMark } = await surveyInvoices(file, SURVEY_LINE_COUNT, signal);
   const invalid = (line: number, problem: string): InputError =>
     new InputError(`Line ${line} of ${file} is invalid: ${problem}.`);
+  const explain = () =>
+    `${file} must be a comma-separated file with the columns ${COLUMNS.join(', ')}.`;
   const orders = new Map<string, Order & { readonly lines: OrderLine[] }>();
-  for await (const { columns, items } of readRecords(file)) {
+  for await (const { columns, items } of readTable(file, findHeader, explain)) {
     signal.throwIfAborted();
-    const positions = DETAILS.map((name) => positionOf(name, columns, file));
+    const positions = COLUMNS.map((name) => [name, positionOf(name, columns, file)] as const);
     for (const item of items) {
       if ('problem' in item) throw invalid(item.line, item.problem);
-      const parsed = invoiceLineOf(item, columns, decimalMark);
-      if ('problem' in parsed) throw invalid(item.line, parsed.problem);
-      const details = positions.map((position) => item.fields[position]!.trim().normalize());
-      if (details.some((text) => text.includes('\ufffd'))) {
-        throw invalid(item.line, 'it is not valid UTF-8 (save the file as UTF-8)');
+      const row = Object.fromEntries(
+        positions.map(([name, at]) => [name, item.fields[at]!.trim()]),
+      ) as Row;
+      for (const [name, pattern, form] of FORMS) {
+        if (!pattern.test(row[name]))
+          throw invalid(item.line, `${name} ${show(row[name])} is not ${form}`);
       }
-      const [name, date, customer, country] = details as [string, string, string, string];
-      const { invoice: id, cartLine } = parsed;
+      const { InvoiceNo: id, InvoiceDate: date, Country: country } = row;
       if (!orders.has(id)) {
         const at = parseDate(date);
         if (at === null) {
@@ -48,16 +67,29 @@ export async function readInvoiceOrders(file: string, signal: AbortSignal): Prom
             `InvoiceDate ${show(date)} is not a date in the format YYYY-MM-DD HH:MM:SS`,
           );
         }
-        orders.set(id, { id, customer: parseCustomer(customer), country, at, total: 0, lines: [] });
+        orders.set(id, {
+          id,
+          customer: parseCustomer(row.CustomerID),
+          country,
+          at,
+          total: 0,
+          lines: [],
+        });
       }
-      const { stockCode: sku, quantity, priceThousandths } = cartLine;
-      orders.get(id)!.lines.push({ sku, name, quantity, price: priceThousandths / 1000 });
+      const [quantity, price] = [Number(row.Quantity), Number(row.UnitPrice)];
+      orders.get(id)!.lines.push({ sku: row.StockCode, name: row.Description, quantity, price });
     }
   }
+  if (orders.size === 0) throw new InputError(`${file} has a header but no invoice lines.`);
   return [...orders.values()].map((order) => ({ ...order, total: totalOf(order.lines) }));
 }
 
-function positionOf(name: string, { names }: InvoiceColumns, file: string): number {
+function findHeader(line: string): CsvLayout | null {
+  const names = fieldsOf(line, ',').map(normalizeName);
+  return names.includes(normalizeName('InvoiceNo')) ? { separator: ',', names } : null;
+}
+
+function positionOf(name: string, { names }: CsvLayout, file: string): number {
   const position = names.indexOf(normalizeName(name));
   if (position >= 0 && position === names.lastIndexOf(names[position]!)) return position;
   throw new InputError(`The header of ${file} must have exactly one column ${name}.`);

@@ -534,45 +534,6 @@ Examples:
 ${exitStatuses({ 0: 'no seed failed', 1: 'the module failed, or a guarantee was violated' })}`,
 };
 
-const replayStatuses = exitStatuses({
-  0: 'every write succeeded, and the final check found no difference',
-  1: 'a write failed after all retries, or the final check found a difference',
-});
-
-export const replayHelp: CommandHelp = {
-  summary: 'Replay a real data set while nodes and links fail',
-  description:
-    'Write a real data set to a local cluster while nodes crash and the network is partitioned, and then verify that no data was lost. There is one kind of data set so far: "ringlet replay carts --help" describes its CSV file and the options.',
-  details: `
-Example:
-  ringlet replay carts online-retail.csv.gz
-
-${replayStatuses}`,
-};
-
-export const replayCartsHelp: CommandHelp = {
-  summary: 'Replay the invoices of an online shop as shopping carts',
-  description:
-    'Replay the invoices of an online shop as shopping carts while nodes crash and the network is partitioned. Each invoice becomes one cart, and each line of the file is added with one write. At the end, the command compares every cart with the file, and the replicas of every key with each other.',
-  details: `
-The final check passes if these four counts, which --json also prints, are 0:
-  missing   lines of the file that are not in their cart
-  invented  lines in a cart that the file does not have for that cart
-  diverged  keys whose replicas differ
-  hints     writes that are still waiting to be delivered to a replica node
-
---chaos requires at least three nodes, W of at least 2, and a durability of full
-or normal. The seed determines which faults it injects and when. It also makes
-replicas repair each other every second instead of every 10 seconds. It rejects
-a data directory that holds anything but the bucket "carts".
-
-Examples:
-  ringlet replay carts online-retail.csv.gz
-  ringlet replay carts online-retail.csv.gz --lines 50000 --chaos --seed 7
-
-${replayStatuses}`,
-};
-
 export const paperHelp: CommandHelp = {
   summary: 'Reproduce an experiment from the Dynamo paper',
   description:

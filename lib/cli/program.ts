@@ -30,7 +30,6 @@ import {
   integer,
   JSON_DESCRIPTION,
   number,
-  parsePercent,
   parseReplication,
   partitionsOption,
   quickCloseOption,
@@ -523,41 +522,7 @@ function createProgram({ signal, onStatus }: ProgramContext): Command {
     .addOption(memoryBudgetOption())
     .action(run(async () => (await import('./recover.ts')).recover));
 
-  program.commandsGroup('Verify Ringlet itself:');
-
-  const replay = addCommand(program, 'replay', help.replayHelp).helpCommand(...HELP_COMMAND);
-  const carts = addCommand(replay, 'carts', help.replayCartsHelp)
-    .argument(
-      '<file>',
-      'CSV file, optionally compressed, with the columns of the UCI "Online Retail" data set',
-    )
-    .addOption(
-      new Option(
-        '--kill-at <percent>',
-        'kill a node after this percentage of the lines, or "never"',
-      )
-        .argParser(parsePercent)
-        .default(0.5, '50%'),
-    )
-    .addOption(
-      new Option(
-        '--partition-at <percent>',
-        'partition the network after this percentage of the lines, or "never"',
-      )
-        .argParser(parsePercent)
-        .default(0.25, '25%'),
-    )
-    .addOption(
-      new Option(
-        '--chaos',
-        'kill nodes, partition the network, and delete or corrupt files throughout the run; replaces --kill-at and --partition-at',
-      ).conflicts(['killAt', 'partitionAt']),
-    )
-    .option('--clients <count>', 'number of concurrent clients', integer(1, 1024), 8)
-    .option('--lines <count>', 'replay only this many lines (default: all)', integer(1, SEED_MAX))
-    .option('--strict', 'stop at the first invalid line instead of skipping it')
-    .action(run(async () => (await import('./replay.ts')).replayCarts));
-  addClusterOptions(carts);
+  program.commandsGroup('Study the design:');
 
   const paper = addCommand(program, 'paper', help.paperHelp).helpCommand(...HELP_COMMAND);
   for (const experiment of experiments) {

@@ -16,7 +16,6 @@ import { type ClusterArguments, clusterOptionsOf, clusterSettings } from '../ter
 import { formatCount, formatMs, formatTable, type Output, plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { minoritySplit } from './demo/chaos/fault-injector.ts';
 import { basketCodec, mergeBaskets, Shoppers } from './demo/shoppers.ts';
 
 /** The options of `ringlet tour`, as parsed by Commander. */
@@ -51,6 +50,16 @@ interface Phase {
   readonly fraction: number;
   /** The fault that is injected or removed at the start of the phase. */
   readonly fault?: Fault;
+}
+
+/**
+ * Returns a partition that separates the first 40% of the nodes (two of five) from the others, or
+ * `null` for a single node.
+ */
+function minoritySplit(nodeIds: readonly string[]): (readonly string[])[] | null {
+  if (nodeIds.length < 2) return null;
+  const size = Math.max(1, Math.floor((nodeIds.length * 2) / 5));
+  return [nodeIds.slice(0, size), nodeIds.slice(size)];
 }
 
 function phasesOf(nodeIds: readonly string[]): readonly Phase[] {

@@ -1,5 +1,5 @@
 /**
- * The load generator of `bench`, `tour`, `replay carts` and the web UI. In a closed loop, each
+ * The load generator of `bench`, `tour` and the web UI. In a closed loop, each
  * client starts its next operation when the previous one completes. In an open loop, operations
  * start on a schedule, whether or not earlier ones have completed.
  *

@@ -69,7 +69,7 @@ function intendedFlag(given: string, flags: readonly string[]): string | null {
   return equivalentName(given, flags) ?? (name === null ? null : `--${name}`);
 }
 
-/** Returns the full name of a command, such as `ringlet replay carts`. */
+/** Returns the full name of a command, such as `ringlet paper fig8`. */
 function pathOf(command: Command): string {
   return command.parent === null ? command.name() : `${pathOf(command.parent)} ${command.name()}`;
 }

@@ -101,6 +101,8 @@ France,1,B,MUG,3,2011-02-01 08:27:00,1.25,17850.0`;
     ['2011-02-01', '01/02/2011', /^Line 2 .* YYYY-MM-DD/],
     ['2011-02-03', '2011-02-30', /^Line 3 .* is not a date/],
     ['MUG,3', 'MUG,', /^Line 4 .* Quantity/],
+    ['1.25', '"1,25"', /^Line 4 .* UnitPrice/],
+    ['InvoiceNo', 'Number', /comma-separated file with the columns InvoiceNo, /],
     ['Country', 'Region', /one column Country/],
   ] as const) {
     await t.throwsAsync(read(csv.replace(valid, invalid)), { message });

@@ -1,10 +1,9 @@
 /** Tests the CLI end to end, with real processes, real clusters and small workloads. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { experiments } from '../../lib/benchmarking/paper/experiments.ts';
-import { Cluster } from '../../lib/index.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 
 /**
@@ -12,7 +11,6 @@ import { runBriefly, runCommand } from '../helpers/command/command.ts';
  * than these tests, so there is one.
  */
 const SMALL = ['--durability', 'normal', '--threads', '1'] as const;
-const HEADER = 'InvoiceNo,StockCode,Description,Quantity,InvoiceDate,UnitPrice,CustomerID,Country';
 
 let folder = '';
 
@@ -24,23 +22,10 @@ test.after.always(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-async function fileOf(name: string, lines: readonly string[]): Promise<string> {
-  const file = join(folder, name);
-  await writeFile(file, `${lines.join('\n')}\n`);
-  return file;
-}
-
-function invoices(cartCount: number, linesPerCart: number): string[] {
-  return Array.from({ length: cartCount * linesPerCart }, (_, index) => {
-    const invoice = 536_365 + Math.floor(index / linesPerCart);
-    return `${invoice},8512${index % 10}A,"A ""thing"", ${index}",${(index % 7) - 3},2010-12-01 08:26:00,2.55,17850.0,UK`;
-  });
-}
-
 const commands = [
   ...'tour start bench page serve try backup export import move inspect recover sim'.split(' '),
   ...['ctl', 'stop'],
-  ...['replay', 'replay carts', 'paper', ...experiments.map(({ name }) => `paper ${name}`)],
+  ...['paper', ...experiments.map(({ name }) => `paper ${name}`)],
 ];
 
 for (const args of [[], ...commands.map((command) => command.split(' '))]) {
@@ -62,8 +47,8 @@ for (const args of [[], ...commands.map((command) => command.split(' '))]) {
 const badInput: [args: string[], message: RegExp][] = [
   [['bnech'], /Unknown command 'bnech'.*bench/],
   [['bakcup', '--help'], /Unknown command 'bakcup'.*backup/],
-  [['help', 'replya'], /Unknown command 'replya'.*Did you mean `replay`\?/],
-  [['replay', 'card', '--help'], /Unknown command 'card'.*Did you mean `carts`\?/],
+  [['help', 'papre'], /Unknown command 'papre'.*Did you mean `paper`\?/],
+  [['paper', 'latenyc', '--help'], /Unknown command 'latenyc'.*Did you mean `latency`\?/],
   [['migrate'], /^ringlet: Unknown command 'migrate'\. Did you mean `move`\?$/m],
   [['restore', 'a'], /The data directory is missing/],
   [['restore', 'a', 'b', '--at', '2026-03-01 14:30'], /with its UTC offset/],
@@ -80,7 +65,7 @@ const badInput: [args: string[], message: RegExp][] = [
   [['serve', '--reads-stale', '0.5'], /Did you mean `--stale-reads`\?/],
   [['serve', '--reads-stale=0.5'], /Did you mean `--stale-reads`\?/],
   [['move', '--to', 'x', '--zzzz'], /'--zzzz'\. Run `ringlet move --help` to list the options\.$/m],
-  [['replay', 'carts', 'x.csv', '--ui'], /Run `ringlet replay carts --help`/],
+  [['paper', 'fig8', '--ui'], /Run `ringlet paper fig8 --help`/],
   [['bench', '--clinets', '3'], /Unknown option '--clinets'.*--clients/],
   [['bench', '--clients', '0'], /an integer from 1/],
   [['bench', '--nodes', '0'], /an integer from 1/],
@@ -107,10 +92,6 @@ const badInput: [args: string[], message: RegExp][] = [
   [['bench', '--compare', '3,1,1 3,2,2', '-p', 'operationcount=0'], /operationcount=0/],
   [['bench', '--out', '/nowhere/report.html'], /Cannot write the report/],
   [['bench', '--out', 'reports/'], /has no file name/],
-  [['replay', 'carts'], /Missing required argument 'file'/],
-  [['replay', 'carts', '/nowhere/x.csv'], /Cannot read the file/],
-  [['replay', 'carts', 'x.csv', '--kill-at', 'noon'], /percentage/],
-  [['replay', 'carts', 'x.csv', '--chaos', '--kill-at', '10%'], /--chaos.*--kill-at/],
   [['tour', '--seconds', 'ten'], /a duration/],
 ];
 
@@ -207,116 +188,6 @@ test.serial(
     t.true(result.seconds >= 0.49, `${result.seconds}`);
   },
 );
-
-test.serial(
-  'replay: no write is lost under faults, and malformed CSV lines are skipped',
-  async (t) => {
-    const lines = invoices(40, 25);
-    lines.splice(500, 0, 'a,broken line');
-    const file = await fileOf('invoices.csv', [HEADER, ...lines]);
-    const { status, stdout, stderr } = await runBriefly([
-      ...['replay', 'carts', file, ...SMALL, '--json'],
-    ]);
-    t.is(status, 0, stderr);
-    const result = JSON.parse(stdout);
-    t.like(result, { lines: 1000, carts: 40, missing: 0, invented: 0, failed: 0, brokenLines: 1 });
-    t.like(result, { diverged: 0, hints: 0, chaos: null });
-    t.true(result.siblingsResolved > 0);
-    t.deepEqual(result.faults.map(({ what }: { what: string }) => what).sort(), [
-      'links cut: a b | c d e',
-      'links healed',
-      'node c killed',
-      'node c restarted',
-    ]);
-    t.is(stderr, 'Skipped line 502: 2 columns, expected 8\n');
-  },
-);
-
-test.serial(
-  'replay: after --chaos, no write is lost, all replicas agree and no hints remain [slow]',
-  async (t) => {
-    const dataFolder = process.env.RINGLET_DATA;
-    if (dataFolder === undefined) t.log('Set RINGLET_DATA to replay data from a real shop.');
-    const file =
-      dataFolder === undefined
-        ? await fileOf('chaos.csv', [HEADER, ...invoices(60, 50)])
-        : join(dataFolder, 'online-retail.csv.gz');
-    const args = [
-      '--lines',
-      '3000',
-      '--chaos',
-      '--durability',
-      'normal',
-      '--threads',
-      '2',
-      '--json',
-    ];
-    const { status, stdout, stderr } = await runBriefly(['replay', 'carts', file, ...args]);
-    t.is(status, 0, stderr);
-    const result = JSON.parse(stdout);
-    t.like(result, { lines: 3000, brokenLines: 0, failed: 0 });
-    t.like(result, { missing: 0, invented: 0, diverged: 0, hints: 0 });
-    t.like(result.copies, { keyCount: result.carts, damagedCount: 0, downCount: 0 });
-    t.like(result.chaos, { wipes: 1, damages: 1 });
-    const events: string[] = result.faults.map(({ what }: { what: string }) => what);
-    // Whether a store notices the damage when it opens depends on the bytes that were hit: see
-    // `test/threads/files/byte-flips.test.ts`.
-    for (const text of ['links cut', 'killed', 'wiped', 'corrupted', 'all replicas repaired']) {
-      t.true(
-        events.some((what) => what.includes(text)),
-        text,
-      );
-    }
-  },
-);
-
-test.serial(
-  'replay: --chaos works with per-node directories, and rejects a cluster that has other data [slow]',
-  async (t) => {
-    const file = await fileOf('disks.csv', [HEADER, ...invoices(10, 10)]);
-    const nodes = [...'abcde'].map((id) => ({ id, folder: `${file}-${id}` }));
-    await (await Cluster.open({ nodes, seed: 7, threads: 0 })).close();
-    const words = ['replay', 'carts', file, '--chaos', '--data', nodes[0]!.folder];
-    const { status, stdout, stderr } = await runBriefly(words);
-    t.is(status, 0, stderr);
-    t.regex(stdout, /nodes wiped +1/);
-    {
-      await using cluster = await Cluster.open({ nodes, threads: 0 });
-      await cluster.map('orders').set('first', 1);
-    }
-    const rejected = await runBriefly(words);
-    t.is(rejected.status, 2);
-    t.regex(rejected.stderr, /data that the replay did not write/);
-  },
-);
-
-const chaosless: [args: string[], message: RegExp][] = [
-  [['--nodes', '2', '--threads', '1'], /--chaos needs at least 3 nodes/],
-  [['--durability', 'memory'], /--chaos needs data files/],
-  [['--replication', '3,2,1'], /--chaos needs a write quorum of at least 2/],
-];
-
-for (const [args, message] of chaosless) {
-  test.serial(`replay: --chaos is rejected with ${args.join(' ')}`, async (t) => {
-    const file = await fileOf('chaosless.csv', [HEADER, ...invoices(1, 3)]);
-    const { status, stderr } = await runBriefly(['replay', 'carts', file, '--chaos', ...args]);
-    t.is(status, 2);
-    t.regex(stderr, message);
-  });
-}
-
-test.serial('replay: --strict stops at the first malformed line', async (t) => {
-  const file = await fileOf('strict.csv', [HEADER, ...invoices(1, 3), 'a,broken line']);
-  const { status, stdout, stderr } = await runBriefly([
-    ...['replay', 'carts', file, '--strict', ...SMALL, '--json'],
-  ]);
-  t.is(status, 2);
-  t.is(
-    stderr,
-    'ringlet: Cannot replay line 5 of the input file: 2 columns, expected 8. Fix the line, or omit --strict to skip invalid lines.\n',
-  );
-  t.is(stdout, '');
-});
 
 const script = [
   '# a script',

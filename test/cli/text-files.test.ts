@@ -134,32 +134,6 @@ test.serial('import: line numbers in errors stay correct after skipped lines', a
   t.deepEqual(JSON.parse(stdout), { writtenCount: 1, unchangedCount: 0, badCount: 2 });
 });
 
-test.serial(
-  'replay: accepts CSV with semicolons and decimal commas, and rejects a file without valid lines',
-  async (t) => {
-    const header =
-      'InvoiceNo;StockCode;Description;Quantity;InvoiceDate;UnitPrice;CustomerID;Country';
-    const invoice = '1001;A1;LANTERN;6;01.12.2010 08:26;2,55;17;France';
-    const file = save(
-      t,
-      'carts.csv',
-      [header, invoice, invoice.replace('6', '8,0'), ''].join('\r\n'),
-    );
-    const args = ['--kill-at', 'never', '--partition-at', 'never', ...SMALL, '--json'];
-    const read = await runBriefly(['replay', 'carts', file, ...args]);
-    t.is(read.stderr, '');
-    t.like(JSON.parse(read.stdout), { lines: 2, carts: 1, missing: 0, brokenLines: 0 });
-
-    fs.writeFileSync(file, `${header}\n${invoice.replace('6', 'six')}`);
-    const refused = await runBriefly(['replay', 'carts', file, ...args]);
-    t.is(refused.status, 2);
-    t.regex(
-      refused.stderr,
-      /no valid invoice lines\. The first problem is on line 2: Quantity "six" is not a number\.\n$/,
-    );
-  },
-);
-
 test.serial('start: rejects a line with invalid UTF-8', async (t) => {
   const input = Buffer.from('put a café\nget a\n', 'latin1');
   const bad = await runBriefly(['start', ...SMALL], { input });

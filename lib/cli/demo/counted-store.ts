@@ -23,7 +23,6 @@ interface WorkloadEntry<Value> {
 
 export class CountedStore<Value> {
   readonly counts = {
-    reads: 0,
     writes: 0,
     /** The number of extra siblings, beyond the first of each read, that were merged. */
     siblingsResolved: 0,
@@ -38,7 +37,6 @@ export class CountedStore<Value> {
 
   async get(key: string): Promise<WorkloadEntry<Value>> {
     const entry = await this.store.get(key);
-    this.counts.reads += 1;
     this.counts.siblingsResolved += Math.max(0, entry.siblings.length - 1);
     return entry;
   }

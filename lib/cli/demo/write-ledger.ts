@@ -3,18 +3,11 @@
  * lost writes.
  *
  * Each write has a unique number, and a stored value reveals the numbers of the writes that it
- * contains. `ringlet tour` and `ringlet replay carts` use the ledger to verify that no acknowledged
- * write is lost.
+ * contains. `ringlet tour` uses the ledger to verify that no acknowledged write is lost.
  */
 export class WriteLedger {
-  /** The number of writes in the ledger. */
-  writeCount = 0;
   /** The numbers of the recorded writes for each key, in the order in which they were added. */
   private readonly writes = new Map<string, number[]>();
-
-  get keyCount(): number {
-    return this.writes.size;
-  }
 
   /** The keys that have at least one recorded write. */
   get keys(): Iterable<string> {
@@ -26,12 +19,6 @@ export class WriteLedger {
     const writes = this.writes.get(key);
     if (writes === undefined) this.writes.set(key, [write]);
     else writes.push(write);
-    this.writeCount += 1;
-  }
-
-  /** Returns the writes that a key must contain. */
-  of(key: string): readonly number[] {
-    return this.writes.get(key) ?? [];
   }
 
   /**
@@ -40,6 +27,6 @@ export class WriteLedger {
    */
   lostOf(key: string, found: Iterable<number>): number[] {
     const covered = new Set(found);
-    return this.of(key).filter((write) => !covered.has(write));
+    return (this.writes.get(key) ?? []).filter((write) => !covered.has(write));
   }
 }

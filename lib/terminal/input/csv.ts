@@ -11,7 +11,7 @@ interface CsvRecord {
 }
 
 /** A record that does not have the columns of its table, and the reason. */
-export interface CsvProblem {
+interface CsvProblem {
   readonly line: number;
   readonly problem: string;
 }

@@ -43,21 +43,13 @@ const GROUPED =
 const PLAIN = /^(\d*)(?:([.,])(\d*))?$/;
 
 /**
- * Parses a number and multiplies it by 10 to the power of `scale`. With a scale of 3, `2.55` gives
- * 2550.
+ * Parses an integer, which may have a fraction of zeros, as in `6.0`.
  * @param mark The file's decimal mark, or `null` if it is unknown.
  */
-export function readDecimal(
-  text: string,
-  scale: number,
-  mark: DecimalMark | null,
-): number | NoDecimal {
-  const isUsual = text.length < 10 && USUAL.test(text);
-  if (isUsual && (scale > 1 || !text.includes('.'))) {
-    // Adding 0 turns -0 into 0, because some comparisons distinguish the two.
-    return Math.round(Number(text) * 10 ** scale) + 0;
-  }
-  const parts = splitDecimal(text, scale, mark);
+export function readInteger(text: string, mark: DecimalMark | null): number | NoDecimal {
+  // Adding 0 turns -0 into 0, because some comparisons distinguish the two.
+  if (USUAL.test(text) && !text.includes('.')) return Number(text) + 0;
+  const parts = splitDecimal(text, mark);
   if (typeof parts === 'string') return parts;
   if (/[1-9]/.test(parts.fraction)) return 'too precise';
   if (parts.whole.length > DIGITS_MAX) return 'too large';
@@ -65,21 +57,19 @@ export function readDecimal(
 }
 
 /**
- * Parses a number like {@link readDecimal}, but returns its digits before and after the decimal
+ * Parses a number like {@link readInteger}, but returns its digits before and after the decimal
  * mark, so that it can have any precision. `whole` has no leading zeros.
  */
 export function splitDecimal(
   text: string,
-  scale: number,
   mark: DecimalMark | null,
 ): { isNegative: boolean; whole: string; fraction: string } | NoDecimal {
   const [, sign, digits, exponent = '0'] = matchNumber(text) ?? [];
   if (digits === undefined) return 'no number';
   const read = readDigits(digits, mark);
   if (typeof read === 'string') return read;
-  // `length` is the number of digits before the decimal mark after the exponent and the scale have
-  // shifted it.
-  const length = read.whole.length + Number(exponent) + scale;
+  // `length` is the number of digits before the decimal mark after the exponent has shifted it.
+  const length = read.whole.length + Number(exponent);
   const all = '0'.repeat(Math.max(0, -length)) + (read.whole + read.fraction).padEnd(length, '0');
   const whole = all.slice(0, Math.max(0, length)).replace(/^0+/, '');
   return { isNegative: sign === '-', whole, fraction: all.slice(Math.max(0, length)) };

@@ -1,7 +1,7 @@
 /** Reads the help that the CLI prints, so that the docs can be checked against it. */
 import { runBriefly } from '../command/command.ts';
 
-/** Returns the help of a command and all its subcommands, keyed by words such as `replay carts`. */
+/** Returns the help of a command and all its subcommands, keyed by words such as `paper fig8`. */
 export async function helpScreens(words: readonly string[] = []): Promise<Map<string, string>> {
   const help = await outputOf([...words, '--help']);
   const screens = new Map([[words.join(' '), help]]);

@@ -99,6 +99,10 @@ const variants: Record<string, readonly [content: string | Uint8Array, columns?:
   'spaces and synonyms': [
     ` Time Stamp , OP , Key , Value Size\n${ROWS.replaceAll(',', ' , ').replace('set', 'PUT')}`,
   ],
+  'a line break in a column name, below a title': [
+    `March\n${CLEAN.replace('size', '"value\nsize"')}`,
+  ],
+  'an extra column and trailing separators': [CLEAN.replace(/.$/gm, '$&,x,')],
   'grouped digits': [CLEAN.replace('2048', '"2,048.0"')],
   'Unix milliseconds': [CLEAN.replace(/^\d+/gm, '17000000$&000')],
   'separate dates and times': [`date,${CLEAN.replace(/^\d+/gm, '2026-03-01,14:30:$&')}`],

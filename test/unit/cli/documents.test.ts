@@ -141,7 +141,7 @@ test('commands and flags that the prose mentions exist', async (t) => {
     const flags = words.filter((word) => /^--?[a-z]/i.test(word));
     return flags.every((flag) => new RegExp(`^ {2}(-\\w, )?${flag}[ ,]`, 'm').test(help));
   };
-  t.true(['bench --clients 8', 'replay carts --chaos'].every(isKnown));
+  t.true(['bench --clients 8', 'paper fig8 --out'].every(isKnown));
   t.false(['bench --ui', 'stop --nodes 3', 'migrate'].some(isKnown));
   for (const name of documents) {
     const prose = readText(name).replace(/\s+/g, ' ');

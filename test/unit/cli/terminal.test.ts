@@ -11,7 +11,7 @@ import {
   InterruptedError,
 } from '../../../lib/terminal/exit.ts';
 import { Latencies } from '../../../lib/terminal/latencies.ts';
-import { integer, parsePercent, parseReplication } from '../../../lib/terminal/options.ts';
+import { integer, parseReplication } from '../../../lib/terminal/options.ts';
 import { formatTable } from '../../../lib/terminal/output.ts';
 
 const never = new AbortController().signal;
@@ -42,17 +42,13 @@ test('untilAborted rejects on abort without waiting for the pending work', async
   t.is(await untilAborted(Promise.resolve(1), never), 1);
 });
 
-test('integer, replication and percentage options are parsed and validated', (t) => {
+test('integer and replication options are parsed and validated', (t) => {
   t.is(integer(1, 5)('5'), 5);
   for (const text of ['', ' ', '0', '6', '1.5', 'x']) t.throws(() => integer(1, 5)(text));
   t.like(parseReplication('3,2,1'), { n: 3, r: 2, w: 1 });
   t.like(parseReplication('6,2,1,local'), { n: 6, r: 2, w: 1, local: true });
   for (const text of ['3', '3,2', '6,2,local', '6,2,2,near', '3,2,2,2', '3,2,x'])
     t.throws(() => parseReplication(text));
-  t.is(parsePercent('50%'), 0.5);
-  t.is(parsePercent('12.5'), 0.125);
-  t.is(parsePercent('never'), Number.POSITIVE_INFINITY);
-  for (const text of ['', '101%', '-1', 'half']) t.throws(() => parsePercent(text));
 });
 
 test('formatTable aligns its columns', (t) => {

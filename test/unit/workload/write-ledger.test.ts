@@ -11,6 +11,5 @@ test('the write ledger reports a write as lost if it is not found', (t) => {
   t.deepEqual(ledger.lostOf('k', [0, 1]), [2, 3]);
   t.deepEqual(ledger.lostOf('k', []), [0, 2, 3]);
   t.deepEqual(ledger.lostOf('other', [7]), []);
-  t.deepEqual([ledger.writeCount, ledger.keyCount], [3, 1]);
   t.deepEqual([...ledger.keys], ['k']);
 });

@@ -13,7 +13,7 @@ import {
   type DecimalMark,
   decimalMarkOf,
   isAbbreviated,
-  readDecimal,
+  readInteger,
 } from '../../../../terminal/input/decimals.ts';
 import {
   type ColumnOptions,
@@ -152,7 +152,7 @@ export class RequestRows {
 
   private integerOf(line: number, column: string, text: string): number | null {
     if (text === '') return null;
-    const value = isAbbreviated(text) ? 'rounded' : readDecimal(text, 0, this.survey.mark);
+    const value = isAbbreviated(text) ? 'rounded' : readInteger(text, this.survey.mark);
     if (typeof value === 'number' && value >= 0) return value;
     const problem = typeof value === 'number' ? 'is negative' : NUMBER_PROBLEMS[value];
     return this.reject(line, `the ${column} ${show(text)} ${problem}`);

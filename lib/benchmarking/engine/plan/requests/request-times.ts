@@ -7,7 +7,11 @@
  */
 import { normalizeName } from '../../../../terminal/input/csv-table.ts';
 import { readDateTime } from '../../../../terminal/input/date-time.ts';
-import { type DecimalMark, isAbbreviated, splitDecimal } from '../../../../terminal/input/decimals.ts';
+import {
+  type DecimalMark,
+  isAbbreviated,
+  splitDecimal,
+} from '../../../../terminal/input/decimals.ts';
 
 /** A time, or the reason why a text is not one, worded to follow `the time "x"`. */
 type Reading = readonly [seconds: number, nanoseconds: number] | string;
@@ -101,7 +105,7 @@ export class RequestTimes {
     if (this.minute !== null) return 'is not a date, unlike the earlier times';
     if (isAbbreviated(text))
       return 'may have been rounded by a spreadsheet. Save the times with all their digits';
-    const parts = splitDecimal(text, 0, this.mark);
+    const parts = splitDecimal(text, this.mark);
     if (parts === 'ambiguous')
       return 'is ambiguous. Write it with a decimal point and no thousands separator, in a comma-separated file';
     if (typeof parts === 'string') return 'is neither a number nor a date';
