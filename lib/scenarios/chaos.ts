@@ -7,7 +7,6 @@
  * 3. The host is down only while no node and no link has a fault, because its faults would end with it.
  */
 import { show } from '../core/base/check.ts';
-import { faultNameIn } from '../core/base/fault-names.ts';
 import { Prng } from '../core/base/prng.ts';
 import { suggestion } from '../core/base/suggestion.ts';
 import { DISK_DELAY_MS_MAX } from '../core/config/disk-delay.ts';
@@ -75,7 +74,7 @@ export function parseChaos(text: string): ChaosRequest {
     );
   }
   const names = Object.keys(scopes);
-  const kinds = list?.split(',').map((name) => faultNameIn('command', name)) ?? null;
+  const kinds = list?.split(',') ?? null;
   const unknown = kinds?.find((name) => !names.includes(name));
   if (unknown !== undefined) {
     const advice = suggestion(unknown, names) || `Use ${names.join(', ')}.`;

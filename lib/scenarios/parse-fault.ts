@@ -4,7 +4,6 @@
  * Invariant: parsing the text that `formatFault` returns for a fault yields an equal fault.
  */
 import { shorten } from '../core/base/check.ts';
-import { faultNameIn } from '../core/base/fault-names.ts';
 import { DISK_DELAY_MS_MAX } from '../core/config/disk-delay.ts';
 import { parseDurationMs } from '../terminal/duration.ts';
 import { InputError } from '../terminal/exit.ts';
@@ -19,11 +18,8 @@ const SKEW_MS_MAX = 365 * 24 * 3600 * 1000;
  *
  * @throws {InputError} if an argument is invalid
  */
-export function parseFault({ name, words }: Words): Fault | undefined {
+export function parseFault({ name: type, words }: Words): Fault | undefined {
   const [first = '', second = '', third = ''] = words;
-  // With one argument, `pause` and `resume` concern nodes instead of a ring change.
-  if ((name === 'pause' || name === 'resume') && words.length !== 1) return undefined;
-  const type = name === 'resume' ? 'thaw' : faultNameIn('command', name);
   switch (type) {
     case 'kill':
     case 'freeze':

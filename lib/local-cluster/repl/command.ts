@@ -215,7 +215,7 @@ export type ReplCommands = Readonly<Record<string, ReplCommand>>;
 
 /**
  * Returns the output of a command that prints one line.
- * @param result The value for `--json`, if scripts rely on one that differs from the text.
+ * @param result The value for `--json`, if it differs from the text.
  */
 export function done(text: string, result = text): CommandOutput {
   return { text: [text], result };

@@ -18,7 +18,7 @@ import { formatDown } from './summaries.ts';
 
 type Report = (ids: readonly string[], ...words: string[]) => CommandOutput;
 
-/** Creates a command for each fault but `corrupt`. For compatibility, `pause NODES` and `resume NODES` run `freeze` and `thaw`. */
+/** Creates a command for each fault but `corrupt`. */
 export function faultCommands(target: ReplTarget): ReplCommands {
   const command = (
     name: string,
@@ -85,7 +85,7 @@ export function faultCommands(target: ReplTarget): ReplCommands {
       'partition',
       'a,b|c,d',
       'partition the network into groups of nodes or zones that cannot reach each other',
-      () => done('network partitioned', 'links cut'),
+      () => done('network partitioned'),
     ),
     command(
       'isolate',
@@ -94,7 +94,7 @@ export function faultCommands(target: ReplTarget): ReplCommands {
       were('isolated'),
     ),
     command('heal', null, 'remove all network partitions and link faults', () =>
-      done('network healed', 'links healed'),
+      done('network healed'),
     ),
     command(
       'link',

@@ -1,6 +1,5 @@
 /** Splits a REPL input line into a command and its arguments, according to the command's usage. */
 
-import { faultNameIn } from '../../core/base/fault-names.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { argumentsOfLine } from '../../terminal/shell-arguments.ts';
@@ -25,13 +24,12 @@ export function parseLine(
   hasJsonKeys = false,
 ): ParsedCommand {
   const args = argumentsOfLine(line);
-  const { name: typed, rest } = splitCommand(args?.join(' ') ?? line, commands);
-  const name = Object.hasOwn(commands, typed) ? typed : faultNameIn('command', typed);
+  const { name, rest } = splitCommand(args?.join(' ') ?? line, commands);
   if (!Object.hasOwn(commands, name)) throw unknownCommandError(name, commands);
   const { usage = '' } = commands[name]!;
   const nameLength = name.split(' ').length;
   // In `ctl 'set tea' green`, the first argument has more than the command's name.
-  if (args !== null && args.slice(0, nameLength).join(' ') !== typed) throw usageError(name, usage);
+  if (args !== null && args.slice(0, nameLength).join(' ') !== name) throw usageError(name, usage);
   const reader = args === null ? new LineReader(rest) : new ArgumentReader(args.slice(nameLength));
   return { name, words: readArguments(name, usage, reader, hasJsonKeys) };
 }

@@ -98,10 +98,7 @@ export function planCommands(
       // Building the plan validates the new change before it is added.
       planOf(more);
       steps = more;
-      return done(
-        'Added to the plan. Use `preview` to see its effect, or `commit` to start it.',
-        'planned; `preview` shows the effect of the plan, `commit` starts it',
-      );
+      return done('Added to the plan. Use `preview` to see its effect, or `commit` to start it.');
     },
   });
   const commands: ReplCommands = {
@@ -155,10 +152,7 @@ export function planCommands(
       async run() {
         if (steps !== null) return showPlan();
         steps = [];
-        return done(
-          'Ring changes are now collected until you `commit` or `discard` them.',
-          'changes of the ring now wait for `commit`; `discard` drops them',
-        );
+        return done('Ring changes are now collected until you `commit` or `discard` them.');
       },
     },
     preview: {
@@ -184,7 +178,7 @@ export function planCommands(
       async run() {
         stepsBegun();
         steps = null;
-        return done('plan discarded', 'plan dropped');
+        return done('plan discarded');
       },
     },
   };

@@ -2,7 +2,6 @@
  * The command interpreter of the REPL. It looks up the command of an input line, validates the
  * arguments and runs it. Reading from the terminal is left to `lib/local-cluster/repl/session.ts`.
  */
-import { faultNameIn } from '../../core/base/fault-names.ts';
 import { isRingletError, messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
 import { topologyOf } from '../../scenarios/topology.ts';
@@ -210,7 +209,7 @@ export function createRepl(
     isPrerequisite(line) {
       const { name, rest } = splitCommand(argumentsOfLine(line)?.join(' ') ?? line, commands);
       if (name === 'trace') return repl.isPrerequisite(rest);
-      const isKnown = topLevelNames(commands).includes(faultNameIn('command', name.split(' ')[0]!));
+      const isKnown = topLevelNames(commands).includes(name.split(' ')[0]!);
       return !isKnown || SESSION_COMMANDS.includes(name) || planner.countPlanned() !== null;
     },
     execute: async (line) => (await prepare(line))(),

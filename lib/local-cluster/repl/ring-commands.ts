@@ -14,19 +14,12 @@ import {
   type Screen,
   usageError,
 } from './command.ts';
-import { faultCommands } from './fault-commands.ts';
 import { hasFaults } from './resolve-collection.ts';
 import { summarizeMembers } from './summaries.ts';
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
-// These texts appear only in `--json` results. They keep the wording of earlier releases, because
-// scripts may compare them.
-const NOTHING_CHANGED_RESULT = 'no change of the ring is under way, and none was started here';
-const changeResults = { paused: 'is paused', resumed: 'goes on', canceled: 'is taken back' };
-const transferResults = { paused: 'paused', resumed: 'resumed', canceled: 'cancelled' };
-
-type Outcome = keyof typeof changeResults;
+type Outcome = 'paused' | 'resumed' | 'canceled';
 
 /** The maximum number of transfers that `transfers` lists. The rest are only counted. */
 const TRANSFER_COUNT_MAX = 16;
@@ -65,15 +58,9 @@ export function changeCommands(
     const changed: string[] = [];
     for (const transfer of selected) if (await act(transfer)) changed.push(transfer.to);
     if (changed.length === 0) {
-      return done(
-        'This transfer has nothing to copy at the moment.',
-        'there is nothing to copy now',
-      );
+      return done('This transfer has nothing to copy at the moment.');
     }
-    return done(
-      `transfer of partition ${partition} to ${changed.join(', ')} ${outcome}`,
-      `partition ${partition} of ${changed.join(', ')} ${transferResults[outcome]}`,
-    );
+    return done(`transfer of partition ${partition} to ${changed.join(', ')} ${outcome}`);
   };
   /** Applies an action to the latest ring change as a whole. */
   const controlLast = async (
@@ -83,7 +70,7 @@ export function changeCommands(
     const change = lastChange();
     if (change === null) throw new InputError(NOTHING_CHANGED);
     await act(change);
-    return done(`ring change ${outcome}`, `the last change ${changeResults[outcome]}`);
+    return done(`ring change ${outcome}`);
   };
   /**
    * Throws if `wait` would block a script forever, because the change is paused or needs a node
@@ -105,8 +92,8 @@ export function changeCommands(
         'pause the ring change; `pause b 7` pauses only the transfer of ring partition 7 (a slice of the data) to node b',
       async run(id, partition) {
         if (id === undefined) return controlLast('paused', (change) => change.pause());
-        if (partition !== undefined) return control(id, partition, 'paused', (t) => t.pause());
-        return faultCommands(target).freeze!.run(id);
+        if (partition === undefined) throw usageError('pause', '[NODE PARTITION]');
+        return control(id, partition, 'paused', (t) => t.pause());
       },
     },
     resume: {
@@ -114,8 +101,8 @@ export function changeCommands(
       about: 'resume the ring change, or one transfer',
       async run(id, partition) {
         if (id === undefined) return controlLast('resumed', (change) => change.resume());
-        if (partition !== undefined) return control(id, partition, 'resumed', (t) => t.resume());
-        return faultCommands(target).thaw!.run(id);
+        if (partition === undefined) throw usageError('resume', '[NODE PARTITION]');
+        return control(id, partition, 'resumed', (t) => t.resume());
       },
     },
     cancel: {
@@ -143,7 +130,7 @@ export function changeCommands(
         'list the transfers of the latest ring change; each moves one numbered slice of the data (a ring partition) to a node',
       async run() {
         const change = lastChange();
-        if (change === null) return done(NOTHING_CHANGED, NOTHING_CHANGED_RESULT);
+        if (change === null) return done(NOTHING_CHANGED);
         return follow(screen, () => describeTransfers(change));
       },
     },
@@ -156,7 +143,7 @@ export function changeCommands(
           // may still be handing over their old replicas. A fault could block that forever.
           while ((await target.isHandingOver?.()) && !(await hasFaults(target)))
             await setTimeout(HANDOVER_POLL_MS);
-          return done(NOTHING_CHANGED, NOTHING_CHANGED_RESULT);
+          return done(NOTHING_CHANGED);
         }
         let hasFailed = false;
         change.done.catch(() => {

@@ -5,7 +5,6 @@
  * Invariant: the results of {@link reproduceCommand} and {@link storyAddress} reproduce the given
  * plan exactly.
  */
-import { faultNameIn } from '../../../lib/core/base/fault-names.ts';
 import { suggestion } from '../../../lib/core/base/suggestion.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
@@ -75,7 +74,7 @@ function parseFaultKinds(option: string, text: string): FaultKind[] {
   if (text === '' || text === 'none') return [];
   if (text === 'all') return [...faultKinds];
   return text.split(',').map((name) => {
-    const kind = faultKinds.find((candidate) => candidate === faultNameIn('plan', name.trim()));
+    const kind = faultKinds.find((candidate) => candidate === name.trim());
     if (kind !== undefined) return kind;
     const advice = suggestion(name.trim(), faultKinds) || 'Pass --help to list the valid kinds.';
     throw invalid(`Unknown fault kind ${JSON.stringify(name)} in ${option}`, advice);

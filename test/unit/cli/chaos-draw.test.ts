@@ -12,7 +12,6 @@ import { faultAt } from '../../../lib/scenarios/player.ts';
 import { type RunCase, timelineMoves } from '../../../lib/scenarios/timeline-moves.ts';
 import { Topology } from '../../../lib/scenarios/topology.ts';
 import { shrink, shrinkSteps } from '../../../lib/sim/shrinker.ts';
-import { parseChanges } from '../../simulator/plan/plan-changes.ts';
 
 const nodesOf = (count: number, zoneCount = 0) =>
   Array.from({ length: count }, (_, index) => ({
@@ -110,12 +109,10 @@ test('a late failure is first tried without the time and the faults before it', 
   t.like(value, { seconds: 1.25, faults: [{ atSeconds: 0.5, command: 'kill a' }] });
 });
 
-test('commands, chaos and the plans of the simulator accept the names of each other', (t) => {
-  t.deepEqual(parseFault(parseCommand('crash a')), { type: 'kill', names: ['a'] });
-  t.deepEqual(parseEvent('1s pause a', '').fault, { type: 'freeze', names: ['a'] });
-  t.is(parseEvent('1s pause', '').fault, undefined);
-  t.deepEqual(parseChaos('crash,pause').kinds, ['kill', 'freeze']);
-  t.deepEqual(parseChanges(['kill,freeze'], []).off, ['crash', 'pause']);
+test('commands and chaos know each fault by one name', (t) => {
+  t.throws(() => parseCommand('crash a'), { message: /^Unknown command `crash`/ });
+  t.is(parseEvent('1s pause a', '').fault, undefined);
+  t.throws(() => parseChaos('pause'), { message: /^Chaos has no fault "pause"/ });
 });
 
 const processes = ['app-1', 'app-2', 'host'];

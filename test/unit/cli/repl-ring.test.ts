@@ -213,14 +213,14 @@ test('REPL: `pause`, `resume` and `cancel` without arguments apply to the latest
   t.deepEqual(await run('pause'), ['ring change paused']);
   t.deepEqual(await run('resume'), ['ring change resumed']);
   t.deepEqual(await run('cancel'), ['ring change canceled']);
-  t.deepEqual(await run('pause a'), ['a paused']);
   t.deepEqual(log, ['commit', 'pause', 'resume', 'cancel']);
-  await t.throwsAsync(run('cancel a'), {
-    message: 'Invalid arguments. Usage: cancel [NODE PARTITION]',
-  });
+  for (const name of ['pause', 'resume', 'cancel']) {
+    const message = `Invalid arguments. Usage: ${name} [NODE PARTITION]`;
+    await t.throwsAsync(run(`${name} a`), { message });
+  }
 });
 
-test('REPL: the JSON results of ring commands keep their released wording', async (t) => {
+test('REPL: the JSON result of a ring command is its text', async (t) => {
   const controls = (isDone: boolean) => {
     const act = async () => isDone;
     return { pause: act, resume: act, cancel: act };
@@ -235,22 +235,24 @@ test('REPL: the JSON results of ring commands keep their released wording', asyn
   const idle = createRepl(createTarget({ plan: plansOn([]) }));
   const busy = createRepl(createTarget({ transition: () => change as unknown as RingTransition }));
   for (const [shell, line, result] of [
-    [idle, 'transfers', 'no change of the ring is under way, and none was started here'],
-    [idle, 'wait', 'no change of the ring is under way, and none was started here'],
-    [idle, 'plan', 'changes of the ring now wait for `commit`; `discard` drops them'],
-    [idle, 'join f', 'planned; `preview` shows the effect of the plan, `commit` starts it'],
-    [idle, 'discard', 'plan dropped'],
-    [busy, 'pause', 'the last change is paused'],
-    [busy, 'resume', 'the last change goes on'],
-    [busy, 'cancel', 'the last change is taken back'],
+    [idle, 'transfers', NOTHING_CHANGED],
+    [idle, 'wait', NOTHING_CHANGED],
+    [idle, 'plan', 'Ring changes are now collected until you `commit` or `discard` them.'],
+    [
+      idle,
+      'join f',
+      'Added to the plan. Use `preview` to see its effect, or `commit` to start it.',
+    ],
+    [idle, 'discard', 'plan discarded'],
+    [busy, 'pause', 'ring change paused'],
+    [busy, 'resume', 'ring change resumed'],
+    [busy, 'cancel', 'ring change canceled'],
     [busy, 'freeze a', 'a paused'],
     [busy, 'thaw a', 'a resumed'],
-    [busy, 'pause a', 'a paused'],
-    [busy, 'resume a', 'a resumed'],
-    [busy, 'pause f 7', 'partition 7 of f paused'],
-    [busy, 'resume f 7', 'partition 7 of f resumed'],
-    [busy, 'cancel f 7', 'partition 7 of f cancelled'],
-    [busy, 'cancel f 8', 'there is nothing to copy now'],
+    [busy, 'pause f 7', 'transfer of partition 7 to f paused'],
+    [busy, 'resume f 7', 'transfer of partition 7 to f resumed'],
+    [busy, 'cancel f 7', 'transfer of partition 7 to f canceled'],
+    [busy, 'cancel f 8', 'This transfer has nothing to copy at the moment.'],
   ] as const) {
     t.is((await shell.execute(line)).result, result, line);
   }

@@ -455,8 +455,8 @@ test('REPL: help lists every command within 80 columns', async (t) => {
 
 test('REPL: the JSON results of `partition`, `heal` and `link` stay backward compatible', async (t) => {
   const { execute } = createRepl(createTarget());
-  t.is((await execute('partition a|b')).result, 'links cut');
-  t.is((await execute('heal')).result, 'links healed');
+  t.is((await execute('partition a|b')).result, 'network partitioned');
+  t.is((await execute('heal')).result, 'network healed');
   t.deepEqual(await execute('link a b loss=0.5'), {
     text: ['The link from a to b now has loss=0.5. Use `heal` to reset it.'],
     result: 'set',

@@ -1,6 +1,5 @@
 /** Reads the events of a timeline from `--at` and `--timeline`, and checks their syntax. */
 import { shorten } from '../../../core/base/check.ts';
-import { faultNameIn } from '../../../core/base/fault-names.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { messageOf, quote } from '../../../core/errors.ts';
 import { type ParsedCommand, withoutComment } from '../../../local-cluster/repl/parse.ts';
@@ -131,7 +130,7 @@ export function parseEvent(text: string, origin: string): TimelineEvent {
 /** Parses a REPL command. In a timeline, `kill` and `freeze` can also wait for a call of an instance. */
 function parseWithTrigger(command: string): ParsedCommand {
   const [, own, trigger] =
-    /^((?:kill|crash|freeze|pause)\s+\S+)\s+((?:before|after)\b.*)$/s.exec(command) ?? [];
+    /^((?:kill|freeze)\s+\S+)\s+((?:before|after)\b.*)$/s.exec(command) ?? [];
   const { name, words } = parseCommand(own ?? command);
   return { name, words: trigger === undefined ? words : [...words, trigger] };
 }
@@ -147,7 +146,7 @@ function parseTime(text: string): number {
 }
 
 function checkName(name: string): void {
-  if (COMMAND_NAMES.includes(faultNameIn('command', name))) return;
+  if (COMMAND_NAMES.includes(name)) return;
   const advice = suggestion(name, COMMAND_NAMES) || `Use one of ${COMMAND_NAMES.join(', ')}.`;
   throw new InputError(`A timeline has no command \`${shorten(name)}\`. ${advice}`);
 }

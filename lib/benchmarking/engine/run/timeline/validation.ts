@@ -179,7 +179,7 @@ function checkOrder(event: TimelineEvent, ids: readonly string[], state: Cluster
   if (!['pause', 'resume', 'cancel'].includes(name)) return;
   if (event.words.length > 0) {
     throw new InputError(
-      `A timeline cannot control single transfers. Use \`${name}\` without arguments for the whole ring change.`,
+      `A timeline cannot control single transfers. Use \`${name}\` without arguments for the whole ring change, and \`freeze\` or \`thaw\` for nodes.`,
     );
   }
   if (!state.hasRingChange) {
