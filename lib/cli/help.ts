@@ -59,9 +59,8 @@ A script continues after a failure, except that of an unknown command, of "use",
 
 Commands read and write one map or one bucket. A map is linearizable. A bucket
 is eventually consistent, and accepts writes on both sides of a network
-partition. Choose one with --map or --bucket. By default, the REPL uses the map
-"entries" and a script uses the bucket "entries". If the data directory has only
-one of those two, that one is used.
+partition. Choose one with --map or --bucket. The default is the map "entries",
+unless the data directory has only a bucket of that name.
 
 With --data you can also connect to the cluster of a running application, if
 the application opened that directory with the option shared: true.
@@ -100,8 +99,8 @@ Without a command, stdin is run as a script with one command per line, or as a
 REPL if it is a terminal. Commands that affect later ones, such as "plan", "use"
 and "quorum", must be in the same script as those.
 
-Without --map or --bucket, commands use the bucket "entries", whereas the
-interactive REPL of "ringlet start" uses the map "entries".
+Without --map or --bucket, commands use the map "entries". They fail if they
+probably mean the bucket of that name.
 
 Keys and values are used exactly as the shell passes them. If one starts with a
 dash, put -- before the command.

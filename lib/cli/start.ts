@@ -64,19 +64,15 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
             );
             return [[], []];
           });
-    const collection = initialCollection(given, { maps, buckets }, isInteractive);
+    const collection = initialCollection(given, { maps, buckets });
     const target = replTargetOf(cluster, collection);
-    const isDefault = !isInteractive && given.bucket === undefined && given.data !== undefined;
+    const isDefault = !isInteractive && given.map === undefined && given.data !== undefined;
     target.checkCommand = commandCheck(cluster, collection, isDefault);
     await using _recording = given.history === false ? null : await recordRequests(cluster);
     await using server = await openServers(given, cluster, output);
     await using _page = await openPage(given, cluster, output, server);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';
-    const isAsTyped = collection.kind === initialCollection(given, { maps, buckets }, true).kind;
-    const difference = isAsTyped
-      ? ''
-      : 'scripts use the bucket "entries" (pass `--map entries` for the map that the interactive REPL uses); ';
-    output.say(`${clusterLine(cluster.config)}; ${difference}${files} ${cluster.dataDir}`);
+    output.say(`${clusterLine(cluster.config)}; ${files} ${cluster.dataDir}`);
     if (isInteractive) {
       output.say(
         `Using the ${collection.kind} "${collection.name}". Try \`set tea green\`, then \`get tea\`.`,
@@ -97,21 +93,15 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
 }
 
 /**
- * Chooses the map or bucket that the REPL starts with. Without an option, it is whichever one is
- * named `entries`. If neither or both exist, an interactive user gets the map and a script gets the
- * bucket, because scripts may partition the network and write to both sides.
+ * Chooses the map or bucket that the REPL starts with. Without an option, it is the map `entries`,
+ * unless only a bucket has that name.
  */
 function initialCollection(
   { map, bucket }: StartArguments,
   { maps, buckets }: { readonly maps: readonly string[]; readonly buckets: readonly string[] },
-  isInteractive: boolean,
 ): CollectionRef {
   if (map !== undefined) return { kind: 'map', name: map };
   if (bucket !== undefined) return { kind: 'bucket', name: bucket };
   const name = DEFAULT_NAME;
-  if (isInteractive) {
-    const isBucket = buckets.includes(name) && !maps.includes(name);
-    return { kind: isBucket ? 'bucket' : 'map', name };
-  }
-  return { kind: maps.includes(name) && !buckets.includes(name) ? 'map' : 'bucket', name };
+  return { kind: buckets.includes(name) && !maps.includes(name) ? 'bucket' : 'map', name };
 }

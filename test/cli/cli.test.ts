@@ -1,5 +1,5 @@
 /** Tests the CLI end to end, with real processes, real clusters and small workloads. */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
@@ -198,6 +198,7 @@ const script = [
   'kill a',
   'get k',
   'restart a',
+  'maps',
   'delete k',
   'get k',
   'quit',
@@ -211,7 +212,7 @@ test.serial('start: the REPL runs a script from stdin until `quit`', async (t) =
   t.is(status, 0, stderr);
   t.is(stderr, '');
   const [head, ...answers] = stdout.trimEnd().split('\n');
-  t.regex(head!, /; scripts use the bucket "entries" .*--map entries.*; temporary data directory /);
+  t.regex(head!, /; temporary data directory /);
   t.deepEqual(answers, [
     'stored',
     'one',
@@ -220,6 +221,7 @@ test.serial('start: the REPL runs a script from stdin until `quit`', async (t) =
     'a killed',
     'one',
     'a restarted',
+    'entries',
     'deleted',
     '(nothing)',
   ]);

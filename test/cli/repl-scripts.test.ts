@@ -28,16 +28,6 @@ test.serial('a failed REPL assertion prints the expected and the actual state', 
   await rejects('assert valeu k x', /Usage: assert converged\|value\|/);
 });
 
-test.serial('a failed assertion about a key says if it used the default bucket', async (t) => {
-  const { run, rejects } = await openReplCluster(t, { nodes: 3 });
-  for (const line of ['assert value k x', 'assert fails set k x']) {
-    await rejects(line, /uses the bucket "entries".*--map/);
-  }
-  await rejects('assert fails heal', /it succeeded\.$/);
-  await run('use map entries');
-  await rejects('assert value k x', /it has no value\.$/);
-});
-
 test.serial('`assert fails` passes for an outage, but not for an invalid command', async (t) => {
   const { run, rejects } = await openReplCluster(t, { nodes: 3 });
   await run('kill a,b,c', 'assert fails put k v', 'assert fails trace get k');

@@ -39,9 +39,6 @@ const FAILURE_CODES: readonly ErrorCode[] = [
   'RINGLET_UNIQUE_VIOLATION',
 ];
 
-/** Matches the commands whose outcome depends on the selected map or bucket. */
-const KEY_COMMAND = /^(?:trace\s+)?(?:set|get|put|delete|keys|count)\b/;
-
 interface AssertScope {
   readonly target: ReplTarget;
   readonly selection: Selection;
@@ -57,11 +54,6 @@ export function assertCommands({
   signal,
   execute,
 }: AssertScope): ReplCommands {
-  /** Scripts default to a bucket, so commands that were typed on the default map can fail in one. */
-  const bucketHint = (): string =>
-    selection.collection.kind === 'bucket' && selection.collection.name === 'entries'
-      ? ' This session uses the bucket "entries". To use a map, pass --map NAME.'
-      : '';
   const assertKey = async (
     key: string,
     expected: string,
@@ -69,10 +61,7 @@ export function assertCommands({
   ): Promise<CommandOutput> => {
     const { siblings } = await selection.entries.get(key);
     if (holds(siblings)) return done('ok');
-    throw failed(
-      `${show(key)} to have ${expected}`,
-      `it has ${describeValues(siblings)}.${bucketHint()}`,
-    );
+    throw failed(`${show(key)} to have ${expected}`, `it has ${describeValues(siblings)}.`);
   };
   const assertState = (about: string, expected: string): ReplCommand => ({
     usage: 'NODES',
@@ -129,8 +118,7 @@ export function assertCommands({
       async run(line) {
         const failure = await execute(line!).then(({ error }) => error, describeFailure);
         if (failure !== undefined) return done(`ok, it failed: ${failure}`, 'ok');
-        const hint = KEY_COMMAND.test(line!) ? bucketHint() : '';
-        throw failed(`\`${shorten(shownLine(line!))}\` to fail`, `it succeeded.${hint}`);
+        throw failed(`\`${shorten(shownLine(line!))}\` to fail`, 'it succeeded.');
       },
     },
     'assert up': assertState('check that nodes are running and not frozen', 'running'),
