@@ -77,6 +77,7 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
   ['partition zone-1|zone-2,zone-3', /partitioned/],
   ['status', /^(?=.*zone-3)(?=.*\b1 ms)(?=.*7 ms)(?=.*partition)/is],
   ['isolate a', /isolated/],
+  ['block b c\nunblock b c', /are blocked.*are removed/s],
   ['heal\nslow-disk a 0', /healed/],
   ['chaos slow-disk for 0.3s\nsleep 0.5s', /slow-disk/],
   ['converge', /converged/i],
@@ -151,7 +152,8 @@ test('`ctl wait` returns only after rebalancing has removed the old replicas', a
 
 test('`ctl set` stores keys and values with spaces and quotes exactly as they were passed', async (t) => {
   const { cluster, ctl, run } = await start(t);
-  const map = cluster.map('entries');
+  const bucket = cluster.bucket('entries', { codec: string });
+  const inBucket = (...args: string[]) => ctl('--bucket', 'entries', ...args);
   for (const text of [
     'a  b',
     ' padded ',
@@ -161,14 +163,14 @@ test('`ctl set` stores keys and values with spaces and quotes exactly as they we
     '# \\n',
     '--json',
   ]) {
-    await ctl('--', 'set', text, text);
-    t.is(await map.get(text), text === '"a b"' ? 'a b' : text);
-    await ctl('--', 'assert', 'value', text, text);
+    await inBucket('--', 'set', text, text);
+    t.deepEqual((await bucket.get(text)).siblings, [text]);
+    await inBucket('--', 'assert', 'value', text, text);
   }
-  await ctl('trace', 'set', 'green tea', '');
-  t.is(await map.get('green tea'), '');
-  await ctl('set "one argument" is a line');
-  t.deepEqual(JSON.parse(await ctl('get', 'one argument', '--json')), {
+  await inBucket('trace', 'set', 'green tea', '');
+  t.deepEqual((await bucket.get('green tea')).siblings, ['']);
+  await inBucket('set "one argument" is a line');
+  t.deepEqual(JSON.parse(await inBucket('get', 'one argument', '--json')), {
     commands: [{ command: 'get "one argument"', result: ['is a line'] }],
   });
   await ctl('--map', 'users', 'set', 'ann lee', '{"city": "New York"}');
@@ -176,7 +178,7 @@ test('`ctl set` stores keys and values with spaces and quotes exactly as they we
   await new JobQueue(cluster, 'my mails').add('hello', { id: 'first job' });
   t.regex(await ctl('job', 'my mails', 'first job'), /hello/);
   t.regex(
-    (await run(['assert', 'fails', 'get', 'a  b'])).stderr,
+    (await run(['--bucket', 'entries', 'assert', 'fails', 'get', 'a  b'])).stderr,
     /^assert fails get "a {2}b": .*`get "a {2}b"`/,
   );
 });

@@ -126,7 +126,7 @@ test('a script depends on the commands that change its session, and on unknown o
     'plan x',
   ])
     t.true(repl.isPrerequisite(line), line);
-  for (const line of ['get', 'crash z', 'assert valeu k', 'assert fails nonsense', 'trace get k'])
+  for (const line of ['get', 'kill z', 'assert valeu k', 'assert fails nonsense', 'trace get k'])
     t.false(repl.isPrerequisite(line), line);
   await t.throwsAsync(repl.execute('use map'), { message: /name is missing/ });
 });

@@ -26,10 +26,11 @@ test('the generated parts of the docs are current', (t) => {
 });
 
 test('the default limits in docstrings match the code', (t) => {
-  const named = configMembers('Limits').map(({ name, byDefault }) => [
-    name,
-    Number.parseInt(byDefault, 10),
-  ]);
+  // The source is read, because the reference omits the internal limits.
+  const members = readText('lib/core/config/limits.ts').matchAll(
+    /@default (\d+)[^/]*\/\s+readonly (\w+)/g,
+  );
+  const named = [...members].map(([, byDefault, name]) => [name, Number(byDefault)]);
   t.deepEqual(Object.fromEntries(named), { ...defaultLimits });
 });
 
