@@ -47,7 +47,7 @@ for (const args of [[], ...commands.map((command) => command.split(' '))]) {
 const badInput: [args: string[], message: RegExp][] = [
   [['bnech'], /Unknown command 'bnech'.*bench/],
   [['bakcup', '--help'], /Unknown command 'bakcup'.*backup/],
-  [['help', 'papre'], /Unknown command 'papre'.*Did you mean `paper`\?/],
+  [['help', 'papper'], /Unknown command 'papper'.*Did you mean `paper`\?/],
   [['paper', 'latenyc', '--help'], /Unknown command 'latenyc'.*Did you mean `latency`\?/],
   [['migrate'], /^ringlet: Unknown command 'migrate'\. Did you mean `move`\?$/m],
   [['restore', 'a'], /The data directory is missing/],
@@ -172,7 +172,7 @@ test.serial(
     t.is(loaded.status, 0, loaded.stderr);
     t.is(JSON.parse(loaded.stdout).load.operations, 100);
 
-    const endless = ['-p', 'operationcount=1000000000', '--no-load', ...data];
+    const endless = ['-p', 'operationcount=1000000000', '--no-load', '--disposable', ...data];
     const interrupted = await runCommand(['bench', ...endless], {
       signalAfter: { text: 'clients', signal: 'SIGINT' },
     });
