@@ -9,7 +9,7 @@ import { errorCodes } from '../../../lib/core/error-codes.ts';
 import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
 import { commandChecks } from '../../checks/commands.ts';
 import { helpScreens } from '../../helpers/docs/command-help.ts';
-import { configMembers, regenerate } from '../../helpers/docs/generated-parts.ts';
+import { regenerate } from '../../helpers/docs/generated-parts.ts';
 import { anchorsOf, codeBlocks, documents } from '../../helpers/docs/markdown.ts';
 import { isThere, readText } from '../../helpers/project/project-files.ts';
 import { pathsIn } from '../../helpers/project/tidy-rules.ts';
