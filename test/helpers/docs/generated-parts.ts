@@ -104,7 +104,7 @@ const configFiles = ['background', 'cluster-options', 'limits', 'replication'].m
 );
 
 /** Returns the members of an interface in `lib/core/config/`, in declaration order. */
-export function configMembers(interfaceName: string): ConfigMember[] {
+function configMembers(interfaceName: string): ConfigMember[] {
   const types = configFiles
     .flatMap((file) => [...parseSource(file, readText(file)).tree.statements])
     .filter((node) => ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node));
