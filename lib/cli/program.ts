@@ -163,6 +163,7 @@ function createProgram({ signal, onStatus }: ProgramContext): Command {
   const start = addCommand(program, 'start', help.startHelp)
     .addOption(new Option('--map <name>', 'map that commands read and write').conflicts('bucket'))
     .option('--bucket <name>', 'bucket that commands read and write')
+    .addOption(new Option('--strict-mode').hideHelp())
     .option('--no-history', 'do not record requests for `explain`, which slows a busy cluster down')
     .option(
       '--port [port]',
@@ -199,6 +200,7 @@ function createProgram({ signal, onStatus }: ProgramContext): Command {
     )
     .option('--bucket <name>', 'bucket that commands read and write')
     .option('--location <zone|node>', 'zone or node from which commands read and write')
+    .addOption(new Option('--strict-mode').hideHelp())
     .option('--json', JSON_DESCRIPTION)
     .action(run(async () => (await import('./ctl.ts')).ctl));
 

@@ -228,7 +228,7 @@ test('each command on the default map fails if it probably means the bucket of t
   t.is(errorCountOf(await runCommand(['start', '--data', dataDir], { input })), suspicious.length);
   t.regex((await run(['assert', 'fails', 'delete', 'tea'])).stderr, /could not be run/);
   t.is(await cluster.map('entries').get('tea'), 'green');
-  t.like(await run(['--map', 'entries'], input), { status: 0, stderr: '' });
+  t.like(await run(['--map', 'entries', '--strict-mode'], input), { status: 0, stderr: '' });
   t.is(errorCountOf(await run([], 'kill zone-1\nfreeze zone-2\nreplicas tea\nthaw zone-2')), 1);
 });
 

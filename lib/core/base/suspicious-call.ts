@@ -11,3 +11,17 @@ import { RingletError } from '../errors.ts';
 export function suspiciousCall(problem: string, advice: string): RingletError {
   return new RingletError('RINGLET_SUSPICIOUS_CALL', problem, { advice });
 }
+
+/**
+ * Validates the option `strictMode`, which has no effect, because suspicious calls always fail.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID unless the option is `true` or omitted
+ */
+export function checkStrictMode(strictMode: unknown): void {
+  if (strictMode === undefined || strictMode === true) return;
+  const problem =
+    'The option `strictMode` cannot be disabled, because suspicious calls always fail';
+  const advice =
+    'Remove the option, and follow the steps in node_modules/ringlet/docs/upgrading.md.';
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+}

@@ -37,6 +37,8 @@ export interface ClusterOptions {
    * @default a temporary directory that is deleted on close
    */
   readonly dataDir?: string | undefined;
+  /** For internal use. It has no effect, because suspicious calls always fail. */
+  readonly strictMode?: boolean | undefined;
   /**
    * The number of nodes, from 1 to 1024, or an array of node options such as
    * `[{ id: 'x' }, { id: 'y', weight: 2 }]`. An existing data directory keeps its nodes until you
@@ -246,6 +248,7 @@ export const clusterOptionNames: Record<keyof ClusterOptions, true> = {
   lockTimeoutMs: true,
   warmUpMs: true,
   flushOnClose: true,
+  strictMode: true,
   allowReplicationChange: true,
   onMigrationProgress: true,
   create: true,

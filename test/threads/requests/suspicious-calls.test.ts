@@ -9,6 +9,16 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };
 const usual = { nodes: 3, threads: 0, partitions: 8, requestTimeoutMs: 60_000 };
 
+test('`strictMode` can only be true', async (t) => {
+  await using cluster = await Cluster.open({ ...usual, strictMode: true });
+  using _ = await connect(await cluster.client(), { strictMode: true });
+  const invalid = { code: 'RINGLET_OPTION_INVALID', message: /docs\/upgrading\.md/ };
+  await t.throwsAsync(Cluster.open({ ...usual, strictMode: false }), invalid);
+  const port = await cluster.client();
+  await t.throwsAsync(connect(port, { strictMode: false }), invalid);
+  port.close();
+});
+
 test('an undefined or inherited `dataDir` is rejected', async (t) => {
   await t.throwsAsync(Cluster.open({ dataDir: undefined }), suspicious);
   await t.throwsAsync(Cluster.open(Object.create({ dataDir: temporaryFolder(t) })), suspicious);

@@ -45,7 +45,7 @@ test('API reference: every export has a section, except for the internal ones', 
   });
   t.deepEqual(
     names.filter((name) => !reference.includes(`\n### ${name}\n`)),
-    ['World', 'WorldObserver'],
+    ['ConnectOptions', 'World', 'WorldObserver'],
   );
 });
 

@@ -5,7 +5,7 @@ import { samples } from '../../helpers/protocol/samples.ts';
 const releasedFields =
   `after answer answers begin bytesMax changes client comparedCount confirmed context
   copies damagedKeys differing digests dot durableQuorum epoch epochs expiresMs factorMax factorMin fanout
-  fastest first head heard isAgreed isBehind isClear isReplacing isStrict isSure isThorough isWhole key keys
+  fastest first heard isAgreed isBehind isClear isReplacing isStrict isSure isThorough isWhole key keys
   kind lastWriterWins leaves load made member needed others page partition passesDeleted prefix primaryQuorum
   progress questions ranges readQuorum received receivedCount record removedCount replicationFactor request
   requestId required ring ringEpoch sentCount state states status sum task through timeoutMs
