@@ -63,7 +63,7 @@ await bundle(
   [
     ...entryFiles,
     'lib/cli/main.js',
-    'lib/cli/seed-runner/workload-worker.js',
+    'lib/search/workload-worker.js',
     'lib/testing/setup/test-thread.js',
   ],
   [...(await chunkGroups()), SYSTEM_GROUP],

@@ -9,8 +9,8 @@
  * `AWS_ENDPOINT_URL` as well to use a local server such as `npx ringlet serve` instead of AWS.
  */
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { JobQueue } from '../lib/embedding/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
-import { openTable } from '../lib/embedding/dynamodb-maps/table-store.ts'; // In your application, import from 'ringlet/dynamodb'.
+import { JobQueue } from '../lib/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
+import { openTable } from '../lib/dynamodb/maps/table-store.ts'; // In your application, import from 'ringlet/dynamodb'.
 import { Cluster, type MapStore } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 const table = process.env.TABLE;

@@ -5,8 +5,8 @@
  *     npx ringlet bench --workload examples/bank-workload.ts
  */
 
+import { JobQueue } from '../lib/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
 import { defineWorkload } from '../lib/benchmarking/define-workload.ts'; // In your application, import from 'ringlet/bench'.
-import { JobQueue } from '../lib/embedding/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
 
 type Account = { branch: number; balance: number };
 

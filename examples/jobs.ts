@@ -4,7 +4,7 @@
  *
  * Run it with `npx node examples/jobs.ts`.
  */
-import { JobQueue } from '../lib/embedding/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
+import { JobQueue } from '../lib/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 const cluster = await Cluster.open({ nodes: 3 });

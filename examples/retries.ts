@@ -12,8 +12,8 @@ import {
   GetItemCommand,
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb';
+import { serve } from '../lib/emulators/serve.ts'; // In your application, import from 'ringlet/serve'.
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
-import { serve } from '../lib/testing/serve/serve.ts'; // In your application, import from 'ringlet/serve'.
 
 const cluster = await Cluster.open({ nodes: 3, limits: { keyBytesMax: 8192 } });
 const server = await serve(cluster, { port: 0 });

@@ -12,7 +12,7 @@ import fastifySession from '@fastify/session';
 import express from 'express';
 import session from 'express-session';
 import fastify from 'fastify';
-import { SessionStore } from '../lib/embedding/adapters/session.ts'; // In your application, import from 'ringlet/session'.
+import { SessionStore } from '../lib/adapters/session.ts'; // In your application, import from 'ringlet/session'.
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 declare module 'express-session' {

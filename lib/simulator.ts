@@ -5,11 +5,10 @@
 import { type AsyncHooks, enableAsyncContext } from './core/base/async-context.ts';
 
 export type { NamedPeerStats, NodeCounters } from '../actors/node.ts';
-export type { BatchOperation, BatchOutcome } from './client/bucket/batch.ts';
-export { Bucket, type ListedKey, type ListedValue } from './client/bucket/bucket.ts';
-export { Counters, type CountersOptions } from './client/bucket/counters.ts';
-export { Entry, type PutResult } from './client/bucket/entry.ts';
-export type { BucketsOptions } from './client/bucket/names.ts';
+export type { BatchOperation, BatchOutcome } from './buckets/batch.ts';
+export { Bucket, type ListedKey, type ListedValue } from './buckets/bucket.ts';
+export { Counters, type CountersOptions } from './buckets/counters.ts';
+export { Entry, type PutResult } from './buckets/entry.ts';
 export type {
   BucketOptions,
   DeleteOptions,
@@ -19,10 +18,11 @@ export type {
   Resolver,
   SetOptions,
   UpdateOptions,
-} from './client/bucket/options.ts';
-export type { Page, PageOptions } from './client/bucket/page.ts';
-export { type FieldResolvers, resolvers } from './client/bucket/resolvers.ts';
-export type { ScanOptions } from './client/bucket/scan.ts';
+} from './buckets/options.ts';
+export { type FieldResolvers, resolvers } from './buckets/resolvers.ts';
+export type { BucketsOptions } from './client/scans/names.ts';
+export type { Page, PageOptions } from './client/scans/page.ts';
+export type { ScanOptions } from './client/scans/scan.ts';
 export { Session } from './client/session.ts';
 export type {
   ClusterNetwork,
@@ -83,25 +83,29 @@ export type {
 } from './maps/api/transactions/views.ts';
 export type { ItemChange, ItemChanges } from './maps/api/watch/changes.ts';
 export type { IndexDefinition, IndexOptions } from './maps/contract/format/index-options.ts';
-export { type FaultKind, faultKinds } from './sim/plan/plan.ts';
-export { describeFailure, type SimulateReport, simulate } from './sim/simulate.ts';
+export { type FaultKind, faultKinds } from './simulator/model-host/plan/plan.ts';
+export { describeFailure, type SimulateReport, simulate } from './simulator/model-host/simulate.ts';
 export type {
   ShrunkFailure,
   SimulatedSession,
   SimulateFailure,
   SimulateOptions,
   SimulateScope,
-} from './sim/simulate-options.ts';
+} from './simulator/model-host/simulate-options.ts';
 export {
   type SimulatedClient,
   SimulatedCluster,
   type SimulatedClusterHooks,
   type SimulatedClusterOptions,
-} from './sim/simulated-cluster.ts';
-export type { SimulatedImage, SimulatedNode, SimulatedNodeStats } from './sim/simulated-node.ts';
-export type { WorldObserver } from './sim/world/observers.ts';
-export type { SchedulerOptions } from './sim/world/scheduler.ts';
-export type { World } from './sim/world/world.ts';
+} from './simulator/model-host/simulated-cluster.ts';
+export type {
+  SimulatedImage,
+  SimulatedNode,
+  SimulatedNodeStats,
+} from './simulator/model-host/simulated-node.ts';
+export type { WorldObserver } from './simulator/model-host/world/observers.ts';
+export type { SchedulerOptions } from './simulator/model-host/world/scheduler.ts';
+export type { World } from './simulator/model-host/world/world.ts';
 
 interface NodeGlobals {
   readonly process?: {

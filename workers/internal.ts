@@ -13,14 +13,27 @@ export { mergeRecords } from '../lib/core/clock/version-set.ts';
 export { resolveCommand } from '../lib/core/network/resolve-command.ts';
 export { type Linked, RequestList } from '../lib/core/runtime/request-list.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';
-export { FatalBackupError } from './backup/follow/fatal-backup-error.ts';
-export { Follower, type FollowerEvent, type PassOutcome } from './backup/follow/follower.ts';
-export { backUpOrRepair } from './backup/online/verified-backup.ts';
-export { listBackups, newestOfEachCluster, restoreBackup } from './backup/restore/restore.ts';
-export { isFollowerCopy } from './backup/snapshot/held-source.ts';
-export { backUpSnapshot } from './backup/snapshot/snapshot-backup.ts';
-export { createTemporarySnapshot } from './backup/snapshot/temporary-snapshot.ts';
-export { readUnrepairedNodes, unrepairedLossError } from './backup/writer/backup-loss.ts';
+export { backUpOrRepair } from './host/backup/verified-backup.ts';
+export { type HostHandle, type OpenedHost, openHost } from './host/open-host.ts';
+export { ThreadHost } from './host/thread-host.ts';
+export { hasOtherProcesses, isHostProcess } from './shared/open-shared.ts';
+export { ProcessClient } from './shared/process-client.ts';
+export { acceptStopRequests } from './shared/stop-requests.ts';
+export { FatalBackupError } from './storage/backup/follow/fatal-backup-error.ts';
+export {
+  Follower,
+  type FollowerEvent,
+  type PassOutcome,
+} from './storage/backup/follow/follower.ts';
+export {
+  listBackups,
+  newestOfEachCluster,
+  restoreBackup,
+} from './storage/backup/restore/restore.ts';
+export { isFollowerCopy } from './storage/backup/snapshot/held-source.ts';
+export { backUpSnapshot } from './storage/backup/snapshot/snapshot-backup.ts';
+export { createTemporarySnapshot } from './storage/backup/snapshot/temporary-snapshot.ts';
+export { readUnrepairedNodes, unrepairedLossError } from './storage/backup/writer/backup-loss.ts';
 export {
   checkRetention,
   deleteOldBackups,
@@ -30,18 +43,18 @@ export {
   newTimedName,
   nextBackupPath,
   removeIfEmpty,
-} from './backup/writer/backup-retention.ts';
-export { acceptLosses } from './directory/accept-losses.ts';
+} from './storage/backup/writer/backup-retention.ts';
+export { acceptLosses } from './storage/directory/accept-losses.ts';
 export {
   checkNotBackupTarget,
   completeBackups,
   isContinuousTarget,
   timedNames,
   timeOfName,
-} from './directory/backup-target.ts';
-export { probeCluster, searchCluster } from './directory/cluster-search.ts';
-export { checkMounted } from './directory/directory-layout.ts';
-export { findOwner } from './directory/directory-lock.ts';
+} from './storage/directory/backup-target.ts';
+export { probeCluster, searchCluster } from './storage/directory/cluster-search.ts';
+export { checkMounted } from './storage/directory/directory-layout.ts';
+export { findOwner } from './storage/directory/directory-lock.ts';
 export {
   CLUSTER_FILE,
   checkDirectory,
@@ -52,19 +65,17 @@ export {
   storeFiles,
   storePathIn,
   UNFINISHED_FILE,
-} from './directory/directory-names.ts';
-export { directoryOfNode, locateNode } from './directory/node-location.ts';
+} from './storage/directory/directory-names.ts';
+export { directoryOfNode, locateNode } from './storage/directory/node-location.ts';
 export {
   isOfEarlierRelease,
   isUnmigrated,
-} from './directory/pending-migrations.ts';
-export { RESTORE_MARKER } from './directory/restore-marker.ts';
-export { isServed } from './directory/socket-path.ts';
-export { listWithoutSystemEntries } from './directory/system-entries.ts';
-export { listVoidedFiles, type VoidedFile } from './directory/voided-files.ts';
-export { type HostHandle, type OpenedHost, openHost } from './host/open-host.ts';
-export { ThreadHost } from './host/thread-host.ts';
-export { findLostRecords } from './inspect/diagnosis.ts';
+} from './storage/directory/pending-migrations.ts';
+export { RESTORE_MARKER } from './storage/directory/restore-marker.ts';
+export { isServed } from './storage/directory/socket-path.ts';
+export { listWithoutSystemEntries } from './storage/directory/system-entries.ts';
+export { listVoidedFiles, type VoidedFile } from './storage/directory/voided-files.ts';
+export { findLostRecords } from './storage/inspect/diagnosis.ts';
 export {
   combineReports,
   type DirectoryReport,
@@ -79,13 +90,14 @@ export {
   surveyDirectory,
   tornCopyProblems,
   unfinishedRecoveryOf,
-} from './inspect/inspect.ts';
-export { type LostRecords, mayHaveCommits, withFurtherLosses } from './inspect/lost-records.ts';
-export { type AcceptedLoss, removeRecoveryFile } from './inspect/recovery-file.ts';
-export { acceptLostRecords, beginRecovery } from './recover/accept-lost-records.ts';
-export { hasOtherProcesses, isHostProcess } from './shared/open-shared.ts';
-export { ProcessClient } from './shared/process-client.ts';
-export { acceptStopRequests } from './shared/stop-requests.ts';
+} from './storage/inspect/inspect.ts';
+export {
+  type LostRecords,
+  mayHaveCommits,
+  withFurtherLosses,
+} from './storage/inspect/lost-records.ts';
+export { type AcceptedLoss, removeRecoveryFile } from './storage/inspect/recovery-file.ts';
+export { acceptLostRecords, beginRecovery } from './storage/recover/accept-lost-records.ts';
 export { inheritOwner } from './system/file-owner.ts';
 export {
   perProcess,

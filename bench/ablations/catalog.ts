@@ -99,8 +99,10 @@ export const ablations: Readonly<Record<string, Ablation>> = {
     'found = null;',
     ['pages-and-sets', 'uncached'],
   ),
-  'pooled-fsyncs': ablation('workers/wal/file-syncer.ts', 'threadPool.isCongested', 'true', [
-    'sets',
-    'warm',
-  ]),
+  'pooled-fsyncs': ablation(
+    'workers/storage/wal/file-syncer.ts',
+    'threadPool.isCongested',
+    'true',
+    ['sets', 'warm'],
+  ),
 };

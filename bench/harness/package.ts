@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import type * as Jobs from '../../lib/embedding/adapters/jobs.ts';
+import type * as Jobs from '../../lib/adapters/jobs.ts';
 import type * as Ringlet from '../../lib/index.ts';
 
 /** The root directory of the checkout that contains this file. */

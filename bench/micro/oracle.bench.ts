@@ -12,7 +12,7 @@ import {
   type VersionSet,
 } from '../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../lib/core/clock/version-vector.ts';
-import { Oracle, type Write } from '../../lib/sim/checkers/oracle.ts';
+import { Oracle, type Write } from '../../lib/simulator/model-host/checkers/oracle.ts';
 import { measure } from './harness.ts';
 
 const OPERATION_COUNT = 20_000;

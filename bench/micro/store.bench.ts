@@ -9,7 +9,7 @@ import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { Durability } from '../../lib/core/config/durability.ts';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
-import { type NodeStore, openNodeStore } from '../../workers/store/open-store.ts';
+import { type NodeStore, openNodeStore } from '../../workers/storage/store/open-store.ts';
 import { measure } from './harness.ts';
 
 const KEY_COUNT = 20_000;

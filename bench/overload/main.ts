@@ -5,8 +5,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Command, Option } from 'commander';
-import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
-import type { TimelineResults } from '../../lib/benchmarking/engine/run/timeline/results.ts';
+import type { PhaseReport } from '../../lib/benchmarking/run/measurement.ts';
+import type { TimelineResults } from '../../lib/benchmarking/run/timeline/results.ts';
 import { formatLatency } from '../../lib/terminal/latencies.ts';
 import { integer, JSON_DESCRIPTION } from '../../lib/terminal/options.ts';
 import { createOutput, formatCount } from '../../lib/terminal/output.ts';

@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import path from 'node:path';
 import Database from 'better-sqlite3';
-import { bucketStore, mapStore } from '../../lib/benchmarking/engine/targets/store.ts';
+import { bucketStore, mapStore } from '../../lib/benchmarking/targets/store.ts';
 import type { Cluster } from '../../lib/index.ts';
 import { importPackage } from '../harness/package.ts';
 import { readCpuMicros, readSetup, serveCommands } from '../stages/child.ts';

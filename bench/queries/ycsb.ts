@@ -1,11 +1,11 @@
 /** The YCSB rows of the query benchmark. They run the workloads of `ringlet bench` on any checkout. */
 import assert from 'node:assert/strict';
-import { resolveWorkload } from '../../lib/benchmarking/engine/plan/ycsb/settings.ts';
-import { standardWorkloads } from '../../lib/benchmarking/engine/plan/ycsb/standard-workloads.ts';
-import { YcsbTasks } from '../../lib/benchmarking/engine/run/ycsb-tasks.ts';
-import type { BenchStore } from '../../lib/benchmarking/engine/targets/store.ts';
-import { WriteTracker } from '../../lib/benchmarking/engine/workloads/consistency/write-tracker.ts';
-import { CoreWorkload } from '../../lib/benchmarking/engine/workloads/ycsb/core-workload.ts';
+import { resolveWorkload } from '../../lib/benchmarking/plan/ycsb/settings.ts';
+import { standardWorkloads } from '../../lib/benchmarking/plan/ycsb/standard-workloads.ts';
+import { YcsbTasks } from '../../lib/benchmarking/run/ycsb-tasks.ts';
+import type { BenchStore } from '../../lib/benchmarking/targets/store.ts';
+import { WriteTracker } from '../../lib/benchmarking/workloads/consistency/write-tracker.ts';
+import { CoreWorkload } from '../../lib/benchmarking/workloads/ycsb/core-workload.ts';
 import { generateLoad, type Perform } from '../stages/load.ts';
 import { CLIENT_COUNT } from '../ycsb/catalog.ts';
 

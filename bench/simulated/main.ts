@@ -5,12 +5,12 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { formatShare } from '../../lib/benchmarking/engine/plan/descriptions.ts';
-import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
+import { formatShare } from '../../lib/benchmarking/plan/descriptions.ts';
+import type { PhaseReport } from '../../lib/benchmarking/run/measurement.ts';
 import {
   type BaselineCheck,
   describeCheck,
-} from '../../lib/benchmarking/engine/verdicts/baseline/check.ts';
+} from '../../lib/benchmarking/verdicts/baseline/check.ts';
 import { InputError } from '../../lib/terminal/exit.ts';
 import { formatMs, formatTable } from '../../lib/terminal/output.ts';
 import { positive, runCommand } from '../harness/command.ts';

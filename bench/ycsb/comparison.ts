@@ -3,13 +3,13 @@ import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { compareSessions } from '../../lib/benchmarking/engine/modes/comparison.ts';
-import type { BenchArguments } from '../../lib/benchmarking/engine/options/arguments.ts';
-import type { BenchPlan } from '../../lib/benchmarking/engine/plan/plan.ts';
-import { createSessions, Session } from '../../lib/benchmarking/engine/run/session.ts';
-import { openSqlite } from '../../lib/benchmarking/engine/targets/sqlite.ts';
-import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
-import { phaseJudge } from '../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { compareSessions } from '../../lib/benchmarking/modes/comparison.ts';
+import type { BenchArguments } from '../../lib/benchmarking/options/arguments.ts';
+import type { BenchPlan } from '../../lib/benchmarking/plan/plan.ts';
+import { createSessions, Session } from '../../lib/benchmarking/run/session.ts';
+import { openSqlite } from '../../lib/benchmarking/targets/sqlite.ts';
+import type { Target } from '../../lib/benchmarking/targets/target.ts';
+import { phaseJudge } from '../../lib/benchmarking/verdicts/judge-phase.ts';
 import { cacheFiles } from '../harness/page-cache.ts';
 import {
   CLIENT_COUNT,

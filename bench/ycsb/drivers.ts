@@ -2,10 +2,10 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
-import type { BenchPlan } from '../../lib/benchmarking/engine/plan/plan.ts';
-import { ringletTarget } from '../../lib/benchmarking/engine/targets/ringlet.ts';
-import { openSqlite } from '../../lib/benchmarking/engine/targets/sqlite.ts';
-import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
+import type { BenchPlan } from '../../lib/benchmarking/plan/plan.ts';
+import { ringletTarget } from '../../lib/benchmarking/targets/ringlet.ts';
+import { openSqlite } from '../../lib/benchmarking/targets/sqlite.ts';
+import type { Target } from '../../lib/benchmarking/targets/target.ts';
 import { Cluster, type ClusterOptions } from '../../lib/index.ts';
 import { findProgram } from '../harness/servers.ts';
 import type { StoreName } from './catalog.ts';

@@ -4,9 +4,9 @@
  */
 import os from 'node:os';
 import path from 'node:path';
-import type { BenchStore } from '../../lib/benchmarking/engine/targets/store.ts';
-import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
-import { StoreError } from '../../lib/benchmarking/engine/workloads/store-error.ts';
+import type { BenchStore } from '../../lib/benchmarking/targets/store.ts';
+import type { Target } from '../../lib/benchmarking/targets/target.ts';
+import { StoreError } from '../../lib/benchmarking/workloads/store-error.ts';
 import { messageOf } from '../../lib/core/errors.ts';
 import { freePorts, retryUntilSuccess, startServer } from '../harness/servers.ts';
 import { requireClient } from './prerequisites.ts';

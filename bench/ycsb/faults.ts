@@ -1,8 +1,8 @@
 /** Runs a timeline with a slow disk, a kill, a restart and a join on the large map. */
 import { randomInt } from 'node:crypto';
-import { Session } from '../../lib/benchmarking/engine/run/session.ts';
-import { Timeline } from '../../lib/benchmarking/engine/run/timeline/timeline.ts';
-import { phaseJudge } from '../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { Session } from '../../lib/benchmarking/run/session.ts';
+import { Timeline } from '../../lib/benchmarking/run/timeline/timeline.ts';
+import { phaseJudge } from '../../lib/benchmarking/verdicts/judge-phase.ts';
 import { cacheFiles } from '../harness/page-cache.ts';
 import { DISK_DELAY_MS, FAULTY_NODE } from '../timelines/catalog.ts';
 import type { Size } from './catalog.ts';

@@ -1,9 +1,9 @@
 /** Calls the engine of `ringlet bench` from the process of a trial. */
-import type { BenchArguments } from '../../lib/benchmarking/engine/options/arguments.ts';
-import { type BenchPlan, createPlan } from '../../lib/benchmarking/engine/plan/plan.ts';
-import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
-import { failureOf, type Session } from '../../lib/benchmarking/engine/run/session.ts';
-import { loadWorkloadModules } from '../../lib/benchmarking/engine/workloads/module/load.ts';
+import type { BenchArguments } from '../../lib/benchmarking/options/arguments.ts';
+import { type BenchPlan, createPlan } from '../../lib/benchmarking/plan/plan.ts';
+import type { PhaseReport } from '../../lib/benchmarking/run/measurement.ts';
+import { failureOf, type Session } from '../../lib/benchmarking/run/session.ts';
+import { loadWorkloadModules } from '../../lib/benchmarking/workloads/module/load.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
 import type { Terminal } from '../../lib/terminal/with-cluster.ts';
 import type { WorkloadName } from './catalog.ts';

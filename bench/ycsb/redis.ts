@@ -6,10 +6,10 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { openRedis } from '../../lib/benchmarking/engine/targets/redis.ts';
-import { RedisConnection } from '../../lib/benchmarking/engine/targets/redis-connection.ts';
-import type { RedisLoad } from '../../lib/benchmarking/engine/targets/redis-memory.ts';
-import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
+import { openRedis } from '../../lib/benchmarking/targets/redis.ts';
+import { RedisConnection } from '../../lib/benchmarking/targets/redis-connection.ts';
+import type { RedisLoad } from '../../lib/benchmarking/targets/redis-memory.ts';
+import type { Target } from '../../lib/benchmarking/targets/target.ts';
 import { freePorts, retryUntilSuccess, startServer } from '../harness/servers.ts';
 
 const REPLICA_COUNT = 2;

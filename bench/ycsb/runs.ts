@@ -1,7 +1,7 @@
 /** The files in which `npm run bench -- ycsb` saves its runs. */
 import path from 'node:path';
-import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
-import type { TimelineResults } from '../../lib/benchmarking/engine/run/timeline/results.ts';
+import type { PhaseReport } from '../../lib/benchmarking/run/measurement.ts';
+import type { TimelineResults } from '../../lib/benchmarking/run/timeline/results.ts';
 import type { Environment } from '../harness/environment.ts';
 import type { PartName, Size, StoreName, WorkloadName } from './catalog.ts';
 

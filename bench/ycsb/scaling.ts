@@ -1,7 +1,7 @@
 /** Compares clusters of several sizes whose nodes have a modeled capacity. */
-import { createSessions } from '../../lib/benchmarking/engine/run/session.ts';
-import { withRingletTargets } from '../../lib/benchmarking/engine/targets/ringlet.ts';
-import { phaseJudge } from '../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { createSessions } from '../../lib/benchmarking/run/session.ts';
+import { withRingletTargets } from '../../lib/benchmarking/targets/ringlet.ts';
+import { phaseJudge } from '../../lib/benchmarking/verdicts/judge-phase.ts';
 import { formatCount } from '../../lib/terminal/output.ts';
 import { LONG_RUN_FACTOR, NODE_CAPACITY, type Size } from './catalog.ts';
 import {

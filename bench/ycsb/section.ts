@@ -1,8 +1,8 @@
 /** Formats the runs of `npm run bench -- ycsb` as the blocks and the chart of the benchmark page. */
 
 import { drawChart } from '../../lib/benchmarking/charts/line-chart.ts';
-import { timelineChartOf } from '../../lib/benchmarking/engine/report/timeline/chart.ts';
-import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
+import { timelineChartOf } from '../../lib/benchmarking/report/timeline/chart.ts';
+import type { PhaseReport } from '../../lib/benchmarking/run/measurement.ts';
 import { formatCount, formatMs, plural } from '../../lib/terminal/output.ts';
 import { formatFigure, median } from '../harness/measurement.ts';
 import { markdownTable } from '../harness/page.ts';

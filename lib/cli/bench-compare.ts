@@ -5,8 +5,8 @@
 import { isAbsolute, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { InvalidArgumentError, type Option } from 'commander';
-import type { ComparedSetting, OptionName } from '../benchmarking/engine/options/arguments.ts';
-import { DEFAULT_SETTING } from '../benchmarking/engine/options/compared-settings.ts';
+import type { ComparedSetting, OptionName } from '../benchmarking/options/arguments.ts';
+import { DEFAULT_SETTING } from '../benchmarking/options/compared-settings.ts';
 import { intendedName } from '../core/base/suggestion.ts';
 import { messageOf } from '../core/errors.ts';
 

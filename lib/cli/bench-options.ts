@@ -3,9 +3,9 @@
  * benchmark's implementation.
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
-import type { ComparedSetting, OptionName } from '../benchmarking/engine/options/arguments.ts';
-import { benchDefaults, parseSeconds } from '../benchmarking/engine/options/defaults.ts';
-import { parseSlo } from '../benchmarking/engine/options/objective.ts';
+import type { ComparedSetting, OptionName } from '../benchmarking/options/arguments.ts';
+import { benchDefaults, parseSeconds } from '../benchmarking/options/defaults.ts';
+import { parseSlo } from '../benchmarking/options/objective.ts';
 import { durationSeconds } from '../terminal/duration.ts';
 import { addClusterOptions, addValue, integer } from '../terminal/options.ts';
 import { parseComparison } from './bench-compare.ts';

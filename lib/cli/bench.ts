@@ -1,9 +1,9 @@
-/** `ringlet bench`: measures throughput and latency with `lib/benchmarking/engine/`. */
+/** `ringlet bench`: measures throughput and latency with `lib/benchmarking/`. */
 import { fileURLToPath } from 'node:url';
-import { runBenchmark } from '../benchmarking/engine/benchmark.ts';
-import { runCountGate } from '../benchmarking/engine/counts/gate.ts';
-import { isSecondRun, serveSecondRun } from '../benchmarking/engine/counts/second-run.ts';
-import type { BenchArguments } from '../benchmarking/engine/options/arguments.ts';
+import { runBenchmark } from '../benchmarking/benchmark.ts';
+import { runCountGate } from '../benchmarking/counts/gate.ts';
+import { isSecondRun, serveSecondRun } from '../benchmarking/counts/second-run.ts';
+import type { BenchArguments } from '../benchmarking/options/arguments.ts';
 import type { ExitStatus } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 

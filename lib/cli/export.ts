@@ -8,10 +8,14 @@ import { kindOfExportedLine } from '../../workers/internal.ts';
 import { shortList } from '../core/base/short-list.ts';
 import { zonesOptionOf } from '../core/config/zone-options.ts';
 import { adviceOf, codeOf, isRingletError, problemOf, reworded } from '../core/errors.ts';
-import { writeImportFiles, writeTableExports } from '../embedding/move/import-files.ts';
-import type { Item } from '../embedding/move/items.ts';
-import { listTables } from '../embedding/move/move.ts';
-import { findTable } from '../embedding/move/table-settings.ts';
+import { writeImportFiles, writeTableExports } from '../dynamodb/move/import-files.ts';
+import type { Item } from '../dynamodb/move/items.ts';
+import { listTables } from '../dynamodb/move/move.ts';
+import { findTable } from '../dynamodb/move/table-settings.ts';
+import { DynamoService } from '../emulators/dynamo/service.ts';
+import { noFaults } from '../emulators/faults.ts';
+import { openOwnCluster } from '../emulators/own-cluster.ts';
+import { ServiceCaller } from '../emulators/table-import/service-caller.ts';
 import type { ClusterConfig, Replication } from '../index.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
@@ -28,10 +32,6 @@ import {
   type Terminal,
   withCluster,
 } from '../terminal/with-cluster.ts';
-import { DynamoService } from '../testing/serve/dynamo/service.ts';
-import { noFaults } from '../testing/serve/faults.ts';
-import { openOwnCluster } from '../testing/serve/own-cluster.ts';
-import { ServiceCaller } from '../testing/table-import/service-caller.ts';
 
 /** The options of `ringlet export`, as parsed by Commander. */
 export interface ExportArguments {

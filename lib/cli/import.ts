@@ -14,6 +14,9 @@ import {
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { type Limits, limitRanges } from '../core/config/limits.ts';
 import type { RingletError } from '../core/errors.ts';
+import { itemCodec } from '../emulators/dynamo/tables/item-codec.ts';
+import { contentOf } from '../emulators/table-import/exported-items.ts';
+import { importTables } from '../emulators/table-import/table-import.ts';
 import type { Cluster } from '../index.ts';
 import { indexesOf } from '../maps/api/internal.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
@@ -29,9 +32,6 @@ import { type ClusterArguments, clusterOptionsOf } from '../terminal/options.ts'
 import { formatCount, plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { itemCodec } from '../testing/serve/dynamo/tables/item-codec.ts';
-import { contentOf } from '../testing/table-import/exported-items.ts';
-import { importTables } from '../testing/table-import/table-import.ts';
 
 /** The options of `ringlet import`, as parsed by Commander. */
 export interface ImportArguments extends ClusterArguments {

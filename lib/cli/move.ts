@@ -6,20 +6,21 @@
 import { realpathSync } from 'node:fs';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { quote } from '../core/errors.ts';
-import { ApiClient, ApiError, UnreachableError } from '../embedding/move/api-client.ts';
-import type { MoveArguments } from '../embedding/move/command/arguments.ts';
-import { moveBetween } from '../embedding/move/command/maps.ts';
-import { copiedMessage, problemLabels, sayOutcome } from '../embedding/move/command/outcome.ts';
-import { isSameLocation, parseLocation } from '../embedding/move/command/store-location.ts';
-import { environmentOptions } from '../embedding/move/environment.ts';
+import { ApiClient, ApiError, UnreachableError } from '../dynamodb/move/api-client.ts';
+import type { MoveArguments } from '../dynamodb/move/command/arguments.ts';
+import { moveBetween } from '../dynamodb/move/command/maps.ts';
+import { copiedMessage, problemLabels, sayOutcome } from '../dynamodb/move/command/outcome.ts';
+import { isSameLocation, parseLocation } from '../dynamodb/move/command/store-location.ts';
+import { environmentOptions } from '../dynamodb/move/environment.ts';
 import {
   listTables,
   type MoveOptions,
   moveTables,
   type TableResult,
-} from '../embedding/move/move.ts';
-import { ProgressFile, ProgressFileError } from '../embedding/move/progress-file.ts';
-import { MoveRejectedError, type TableMove } from '../embedding/move/table-move.ts';
+} from '../dynamodb/move/move.ts';
+import { ProgressFile, ProgressFileError } from '../dynamodb/move/progress-file.ts';
+import { MoveRejectedError, type TableMove } from '../dynamodb/move/table-move.ts';
+import { openOwnCluster, serve } from '../emulators/own-cluster.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
@@ -27,7 +28,6 @@ import { remarkOnMigration } from '../terminal/migration-progress.ts';
 import { type Output, round } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { openOwnCluster, serve } from '../testing/serve/own-cluster.ts';
 
 export async function move(
   names: readonly string[],

@@ -9,6 +9,7 @@ import { applyHeapLimit } from '../../workers/system/heap-limit.ts';
 import { packageVersion } from '../../workers/system/version.ts';
 import { experiments } from '../benchmarking/paper/experiments.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
+import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../emulators/ports.ts';
 import { durationMs, durationSeconds } from '../terminal/duration.ts';
 import {
   continueWithoutStdout,
@@ -40,7 +41,6 @@ import { parsePointInTime } from '../terminal/point-in-time.ts';
 import { RingletCommand } from '../terminal/ringlet-command.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { addLocationOption, addZonesOption } from '../terminal/zones.ts';
-import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../testing/serve/ports.ts';
 import { benchHelp } from './bench-help.ts';
 import { addBenchOptions, addModuleSearchOptions, simDefaults } from './bench-options.ts';
 import * as help from './help.ts';

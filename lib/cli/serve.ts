@@ -5,6 +5,9 @@
  * Invariant: the first line of stdout has both addresses, so that scripts can read them.
  */
 import { once } from 'node:events';
+import { listen, remarkOnQuorums } from '../emulators/listen.ts';
+import { type FaultOptions, openOwnCluster } from '../emulators/own-cluster.ts';
+import { REDIS_PORT } from '../emulators/ports.ts';
 import { type Cluster, type ClusterOptions, isRingletError } from '../index.ts';
 import { openPage } from '../local-cluster/servers/open-page.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
@@ -13,9 +16,6 @@ import { remarkOnMigration } from '../terminal/migration-progress.ts';
 import { type ClusterArguments, clusterLine } from '../terminal/options.ts';
 import { type Terminal, withReplicationAdvice } from '../terminal/with-cluster.ts';
 import { remarkOnIgnoredZones, zoneOptionsOf } from '../terminal/zones.ts';
-import { listen, remarkOnQuorums } from '../testing/listen.ts';
-import { type FaultOptions, openOwnCluster } from '../testing/serve/own-cluster.ts';
-import { REDIS_PORT } from '../testing/serve/ports.ts';
 
 /** The options that describe the cluster. Each has a default that suits a test server. */
 type ShapeArguments = Partial<Omit<ClusterArguments, 'data' | 'seed' | 'json'>>;

@@ -1,7 +1,7 @@
 /** `ringlet sim`: validates the options, and searches for a failure of a user's module under simulated faults. */
 import { availableParallelism } from 'node:os';
-import type { BenchArguments } from '../benchmarking/engine/options/arguments.ts';
-import { checkReportFile } from '../benchmarking/engine/report/file.ts';
+import type { BenchArguments } from '../benchmarking/options/arguments.ts';
+import { checkReportFile } from '../benchmarking/report/file.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { simDefaults } from './bench-options.ts';
@@ -41,7 +41,7 @@ export async function sim(
   checkLastSeed(from, seeds);
   if (out !== undefined)
     checkReportFile(out, '# npx ringlet sim ', 'the timeline of an earlier failure');
-  const { readTimeline } = await import('../benchmarking/engine/plan/events.ts');
+  const { readTimeline } = await import('../benchmarking/plan/events.ts');
   const events = (await readTimeline({ at, ...(timeline !== undefined && { timeline }) })) ?? [];
   const hasRate = events.some(({ rate, atSeconds }) => rate !== undefined && atSeconds === 0);
   const own = workloadOptions.filter(
@@ -67,7 +67,7 @@ export async function sim(
         : events.map((one) => `${one.atSeconds}s ${one.command}`)),
     ],
   } as BenchArguments;
-  const { searchWorkload } = await import('./seed-runner/workload-search.ts');
+  const { searchWorkload } = await import('../search/workload-search.ts');
   const shrinks = given.shrink ?? (seed === undefined || given.shrinkTime !== undefined);
   const shrinkSeconds = shrinks ? (given.shrinkTime ?? simDefaults.shrinkSeconds) : 0;
   return searchWorkload(

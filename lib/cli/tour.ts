@@ -8,8 +8,8 @@
  */
 import { hostTime } from '../../workers/system/host-time.ts';
 import { shortList } from '../core/base/short-list.ts';
-import { applyFault, type FaultTarget } from '../scenarios/apply-fault.ts';
-import type { Fault } from '../scenarios/fault.ts';
+import { applyFault, type FaultTarget } from '../faults/apply-fault.ts';
+import type { Fault } from '../faults/fault.ts';
 import { ExitStatus } from '../terminal/exit.ts';
 import { addCounts, Latencies, type OperationSummary } from '../terminal/latencies.ts';
 import { type ClusterArguments, clusterOptionsOf, clusterSettings } from '../terminal/options.ts';

@@ -2,7 +2,7 @@
  * `cluster.events`: emits events about nodes, disks and buckets, and keeps the most recent ones.
  */
 
-import type { UnderReplicatedKey } from '../client/bucket/bucket.ts';
+import type { UnderReplicatedKey } from '../buckets/bucket.ts';
 import type { ActorAddress } from '../core/base/address.ts';
 import { checkFunction, checkOneOf } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';

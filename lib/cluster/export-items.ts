@@ -1,12 +1,13 @@
 /** Reads the items of an export. With a majority of the replicas they show one state, as in a listing (`pinned-listing.ts`). */
+
+import type { RequestSettings } from '../client/client.ts';
 import {
   type AllBucketsEnvironment,
   allKeys,
   type Scan,
   scanRecordBatches,
   scanRecords,
-} from '../client/bucket/scan.ts';
-import type { RequestSettings } from '../client/client.ts';
+} from '../client/scans/scan.ts';
 import { keyAfter, type RecordKey } from '../core/base/address.ts';
 import { publicNames } from '../core/base/item-key.ts';
 import { newestSequenceNumber } from '../core/clock/sequenced-record.ts';

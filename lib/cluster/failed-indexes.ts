@@ -4,7 +4,7 @@
  * Invariant: a report contains no values, so it omits the stored message, which can quote one.
  */
 
-import { allKeys, type Scan, scanRecords } from '../client/bucket/scan.ts';
+import { allKeys, type Scan, scanRecords } from '../client/scans/scan.ts';
 import {
   INDEXED_END,
   INDEXED_PREFIX,

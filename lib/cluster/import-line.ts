@@ -1,7 +1,7 @@
 /** Validates the lines of an import against the limits of a cluster, before anything is written. */
 
-import type { BucketEnvironment } from '../client/bucket/bucket.ts';
-import { BucketFormat } from '../client/bucket/format.ts';
+import type { BucketEnvironment } from '../buckets/bucket.ts';
+import { BucketFormat } from '../buckets/format.ts';
 import { mapKeyPrefix } from '../client/key-prefixes.ts';
 import { isBytes } from '../core/base/bytes.ts';
 import { checkBoolean } from '../core/base/check.ts';

@@ -3,7 +3,7 @@
  * them are stale. It sends no requests, so it triggers no read repair and works during faults.
  */
 
-import { BucketFormat, type Located } from '../client/bucket/format.ts';
+import { BucketFormat, type Located } from '../buckets/format.ts';
 import type { RecordKey } from '../core/base/address.ts';
 import { bytes } from '../core/base/codecs.ts';
 import type { Key, MapKey } from '../core/base/key.ts';

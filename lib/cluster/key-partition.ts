@@ -1,5 +1,5 @@
 /** Finds the partition of a key that an application names together with its bucket or map. */
-import { BucketFormat } from '../client/bucket/format.ts';
+import { BucketFormat } from '../buckets/format.ts';
 import type { PartitionId } from '../core/base/address.ts';
 import type { Key, MapKey } from '../core/base/key.ts';
 import { ClusterMap, handleOf } from '../maps/api/public/cluster-map.ts';

@@ -67,7 +67,7 @@ const waste: Readonly<Record<string, Change>> = {
     'globalThis.waste = new Array(50);',
   ),
   'uncached get: node bytes': append(
-    'workers/store/sqlite-store.ts',
+    'workers/storage/store/sqlite-store.ts',
     'get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {',
     'globalThis.waste = new ArrayBuffer(1024);',
   ),
@@ -77,7 +77,7 @@ const waste: Readonly<Record<string, Change>> = {
     'if (node === copies[0]?.owners[0]) link.send(address(), node, directPut({ ...message, requestId: ++this.lastId, copies: [] }));',
   ),
   'set: fsyncs': append(
-    'workers/wal/file-syncer.ts',
+    'workers/storage/wal/file-syncer.ts',
     'syncBlocking(): void {',
     'fs.fdatasyncSync(this.descriptor);',
   ),

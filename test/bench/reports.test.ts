@@ -10,7 +10,7 @@ import { readInvoiceOrders } from '../../bench/shop/invoices.ts';
 import { Report } from '../../bench/stages/report.ts';
 import { fullSize } from '../../bench/ycsb/catalog.ts';
 import type { Run } from '../../bench/ycsb/runs.ts';
-import { Measurement } from '../../lib/benchmarking/engine/run/measurement.ts';
+import { Measurement } from '../../lib/benchmarking/run/measurement.ts';
 import { folder } from './scripts.ts';
 
 test('a CPU cost goal is checked against the median warmed-up ratio of the current checkout', (t) => {

@@ -60,12 +60,12 @@ export function createCheckout(patch: string): string {
       return store;
     }`;
   const write = (file: string, text: string) => fs.writeFileSync(path.join(directory, file), text);
-  fs.mkdirSync(path.join(directory, 'dist/lib/embedding/adapters'), { recursive: true });
+  fs.mkdirSync(path.join(directory, 'dist/lib/adapters'), { recursive: true });
   fs.copyFileSync(
     new URL('../../package.json', import.meta.url),
     path.join(directory, 'package.json'),
   );
   write('dist/lib/index.js', library);
-  write('dist/lib/embedding/adapters/jobs.js', jobs);
+  write('dist/lib/adapters/jobs.js', jobs);
   return directory;
 }

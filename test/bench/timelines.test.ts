@@ -1,6 +1,6 @@
 /** The timeline benchmarks run briefly, and lose no write. */
 import test from 'ava';
-import type { TimelineResults } from '../../lib/benchmarking/engine/run/timeline/results.ts';
+import type { TimelineResults } from '../../lib/benchmarking/run/timeline/results.ts';
 import { run } from './scripts.ts';
 
 /** Runs a short version of a timeline. The command fails if an event fails or a write is lost. */

@@ -32,7 +32,7 @@ export const areas: Readonly<Record<string, Area>> = {
       bulk-sweep host-sweep:more simulator:more-1 shared-kills job-kills schema-kills blog-kills`,
   },
   storage: {
-    paths: `workers/store/ workers/wal/ workers/inspect/ workers/recover/ lib/core/store/
+    paths: `workers/storage/store/ workers/storage/wal/ workers/storage/inspect/ workers/storage/recover/ lib/core/store/
       lib/recovery/ lib/cli/inspect lib/cli/recover test/contract/ test/data/ test/helpers/store/
       test/helpers/crash/ test/helpers/flips/ test/helpers/migration/`,
     checks: `unit/store/ unit/inspect/ contract/ property/store/ threads/files/ cli/inspect
@@ -49,24 +49,24 @@ export const areas: Readonly<Record<string, Area>> = {
       'unit/thread/ threads/shared/ threads/requests/ stores/client stores/guest shared-kills',
   },
   backups: {
-    paths: `workers/backup/ workers/directory/manifest/ lib/cli/backup lib/cli/continuous-backup/
+    paths: `workers/storage/backup/ workers/storage/directory/manifest/ lib/cli/backup lib/cli/continuous-backup/
       lib/cli/restore lib/cli/take-backup test/helpers/follow/ test/helpers/restore/`,
     checks: `unit/host/ threads/follow/ threads/files/backup threads/files/restore
       threads/files/incomplete threads/files/directory cli/backup cli/restore cli/copy
       cli/documents:docs/backups backups follow-kills restore-kills`,
   },
   jobs: {
-    paths: 'lib/jobs/ lib/embedding/adapters/jobs test/helpers/jobs/',
+    paths: 'lib/jobs/ lib/adapters/jobs test/helpers/jobs/',
     checks: `sim/jobs/ threads/shared/jobs threads/requests/queue threads/table/workers
       cli/repl-jobs cli/documents:docs/jobs job-`,
   },
   'adapters and examples': {
-    paths: 'lib/embedding/adapters/ examples/',
+    paths: 'lib/adapters/ examples/',
     checks: `threads/programs/ threads/recipes/ cli/documents:docs/recipes package/ bench/blog
       blog-kills`,
   },
   'maps on DynamoDB': {
-    paths: `lib/embedding/dynamodb-maps/ lib/embedding/move/ lib/cli/move test/helpers/table/
+    paths: `lib/dynamodb/maps/ lib/dynamodb/move/ lib/cli/move test/helpers/table/
       test/helpers/move/`,
     checks: 'threads/table/ stores/ cli/move table-kills try-table',
   },
@@ -81,7 +81,7 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   simulator: {
     paths:
-      'lib/sim lib/scenarios/ lib/cli/sim lib/cli/seed-runner/ lib/cli/seed-options.ts test/simulator/ test/sim/ test/helpers/real-host/',
+      'lib/simulator/model-host lib/faults/ lib/cli/sim lib/search/ lib/cli/seed-options.ts test/simulator/ test/sim/ test/helpers/real-host/',
     checks:
       'unit/sim/ sim/ property/cluster/ cli/sim cli/suite simulator: bulk-sweep host-sweep:more',
   },
@@ -91,11 +91,12 @@ export const areas: Readonly<Record<string, Area>> = {
       'unit/page/ unit/cli/ threads/programs/page cli/repl cli/ctl cli/start cli/background threads/programs/explain cli/fault-record',
   },
   'ringlet bench': {
-    paths: 'lib/benchmarking/ lib/virtual-host/ lib/cli/bench lib/cli/paper test/helpers/load/',
+    paths:
+      'lib/benchmarking/ lib/simulator/real-host/ lib/cli/bench lib/cli/paper test/helpers/load/',
     checks: 'unit/bench/ unit/cli/ unit/virtual-host/ cli/bench cli/sim- cli/paper bench/timelines',
   },
   'load generator': {
-    paths: 'lib/scenarios/runner.ts',
+    paths: 'lib/faults/runner.ts',
     checks: 'unit/workload/ unit/bench/ unit/cli/ cli/bench cli/cli threads/programs/page',
   },
   commands: { paths: 'lib/cli/ lib/terminal/ test/helpers/command/', checks: 'unit/cli/ cli/' },

@@ -8,7 +8,7 @@ import { Cluster } from '../../lib/index.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { parseReplication } from '../../lib/terminal/options.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
-import { lockDirectory } from '../../workers/directory/directory-lock.ts';
+import { lockDirectory } from '../../workers/storage/directory/directory-lock.ts';
 import { runBriefly } from '../helpers/command/command.ts';
 import { FollowedCluster } from '../helpers/follow/followed-cluster.ts';
 import { archivedItems, unpackCluster } from '../helpers/migration/archived-cluster.ts';

@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test from 'ava';
-import type { SettingFigures } from '../../lib/benchmarking/engine/verdicts/comparison-figures.ts';
+import type { SettingFigures } from '../../lib/benchmarking/verdicts/comparison-figures.ts';
 import { formatCount, formatMs } from '../../lib/terminal/output.ts';
 import { findBrowser, TestBrowser } from '../helpers/browser/browser.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';

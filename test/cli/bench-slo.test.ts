@@ -5,9 +5,9 @@ import os from 'node:os';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { runStep, settle } from '../../lib/benchmarking/engine/modes/run-step.ts';
-import { parseSlo } from '../../lib/benchmarking/engine/options/objective.ts';
-import { StoreError } from '../../lib/benchmarking/engine/workloads/store-error.ts';
+import { runStep, settle } from '../../lib/benchmarking/modes/run-step.ts';
+import { parseSlo } from '../../lib/benchmarking/options/objective.ts';
+import { StoreError } from '../../lib/benchmarking/workloads/store-error.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 import { sessionOf, storeOf } from '../helpers/load/bench-session.ts';
 

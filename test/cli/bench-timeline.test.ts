@@ -2,10 +2,10 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { readTimeline } from '../../lib/benchmarking/engine/plan/events.ts';
-import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
-import type { TimelineResults } from '../../lib/benchmarking/engine/run/timeline/results.ts';
-import { checkEvents } from '../../lib/benchmarking/engine/run/timeline/validation.ts';
+import { readTimeline } from '../../lib/benchmarking/plan/events.ts';
+import type { PhaseReport } from '../../lib/benchmarking/run/measurement.ts';
+import type { TimelineResults } from '../../lib/benchmarking/run/timeline/results.ts';
+import { checkEvents } from '../../lib/benchmarking/run/timeline/validation.ts';
 import { Cluster } from '../../lib/index.ts';
 import { replTargetOf } from '../../lib/local-cluster/repl/cluster-target.ts';
 import { runCommand } from '../helpers/command/command.ts';

@@ -1,7 +1,7 @@
 /** The verdicts of `ringlet bench` on simulated nodes with a known capacity. */
 import fs from 'node:fs';
 import test from 'ava';
-import type { TimelinePhase } from '../../lib/benchmarking/engine/run/timeline/phases.ts';
+import type { TimelinePhase } from '../../lib/benchmarking/run/timeline/phases.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { at, filesOf, run } from '../helpers/command/search.ts';
 

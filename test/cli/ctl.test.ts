@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../lib/adapters/jobs.ts';
 import { Cluster, string } from '../../lib/index.ts';
 import { parseCommand } from '../../lib/local-cluster/repl/repl.ts';
 import { openPage } from '../../lib/local-cluster/web-ui/entry.ts';

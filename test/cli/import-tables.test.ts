@@ -6,13 +6,13 @@ import { gzipSync } from 'node:zlib';
 import test from 'ava';
 import { exportDirectory } from '../../lib/cli/export.ts';
 import { type ImportArguments, importDirectory } from '../../lib/cli/import.ts';
-import type { Item } from '../../lib/embedding/move/items.ts';
-import type { TableDescription } from '../../lib/embedding/move/table-definition.ts';
+import type { Item } from '../../lib/dynamodb/move/items.ts';
+import type { TableDescription } from '../../lib/dynamodb/move/table-definition.ts';
+import { DynamoService } from '../../lib/emulators/dynamo/service.ts';
+import { noFaults } from '../../lib/emulators/faults.ts';
+import { openOwnCluster } from '../../lib/emulators/own-cluster.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
-import { DynamoService } from '../../lib/testing/serve/dynamo/service.ts';
-import { noFaults } from '../../lib/testing/serve/faults.ts';
-import { openOwnCluster } from '../../lib/testing/serve/own-cluster.ts';
 import { needing } from '../helpers/runner/prerequisites.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 

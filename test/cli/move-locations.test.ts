@@ -1,7 +1,7 @@
 /** Tests the final report of `ringlet move --maps` about its source directory. */
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { openLocation } from '../../lib/embedding/move/command/store-location.ts';
+import { openLocation } from '../../lib/dynamodb/move/command/store-location.ts';
 import { Cluster } from '../../lib/index.ts';
 import test from '../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../helpers/shared/shared-process.ts';

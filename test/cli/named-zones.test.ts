@@ -1,6 +1,7 @@
 /** Named zones on real threads: faults, ring changes and the data directory. */
+
+import { serve } from '../../lib/emulators/serve.ts';
 import { Cluster } from '../../lib/index.ts';
-import { serve } from '../../lib/testing/serve/serve.ts';
 import { openReplCluster } from '../helpers/command/repl-cluster.ts';
 import test from '../helpers/runner/serial.ts';
 

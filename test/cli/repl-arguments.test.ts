@@ -1,6 +1,6 @@
 /** All REPL commands read their arguments in the same way, and reject those that they do not use. */
 import path from 'node:path';
-import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../lib/adapters/jobs.ts';
 import { parseCommand } from '../../lib/local-cluster/repl/repl.ts';
 import { lineOfArguments } from '../../lib/terminal/shell-arguments.ts';
 import { runBriefly } from '../helpers/command/command.ts';

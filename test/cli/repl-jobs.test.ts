@@ -2,7 +2,7 @@
 
 import path from 'node:path';
 import test from 'ava';
-import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../lib/adapters/jobs.ts';
 import { Cluster, string } from '../../lib/index.ts';
 import { findQueues } from '../../lib/jobs/find-queues.ts';
 import { summarizeQueue } from '../../lib/jobs/queue-summary.ts';

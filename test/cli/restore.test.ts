@@ -10,7 +10,7 @@ import { recover } from '../../lib/cli/recover.ts';
 import { Cluster } from '../../lib/index.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
-import { findCluster, writeCluster } from '../../workers/directory/cluster-file.ts';
+import { findCluster, writeCluster } from '../../workers/storage/directory/cluster-file.ts';
 import { runBriefly } from '../helpers/command/command.ts';
 import { openVersioned, readVersion, writeVersion } from '../helpers/restore/versioned-data.ts';
 import test from '../helpers/runner/serial.ts';

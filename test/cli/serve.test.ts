@@ -14,8 +14,8 @@ import {
   PutItemCommand,
 } from '@aws-sdk/client-dynamodb';
 import test, { type ExecutionContext } from 'ava';
+import { faultNames } from '../../lib/emulators/fault-options.ts';
 import { Cluster } from '../../lib/index.ts';
-import { faultNames } from '../../lib/testing/serve/fault-options.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import type { Story } from '../../lib/sim/internal.ts';
+import type { Story } from '../../lib/simulator/internal.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 

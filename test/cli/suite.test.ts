@@ -1,7 +1,7 @@
 /** Tests the command of Ringlet's own suite with real threads and a few seeds. */
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { faultKinds } from '../../lib/sim/plan/plan.ts';
+import { faultKinds } from '../../lib/simulator/model-host/plan/plan.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { requiredSometimes } from '../simulator/swarm/sometimes.ts';
 

@@ -4,7 +4,7 @@ import path from 'node:path';
 import test from 'ava';
 import { createOutput } from '../../lib/terminal/output.ts';
 import { withCluster } from '../../lib/terminal/with-cluster.ts';
-import { findOwner } from '../../workers/directory/directory-lock.ts';
+import { findOwner } from '../../workers/storage/directory/directory-lock.ts';
 import { SharedProcess, sharedOptions } from '../helpers/shared/shared-process.ts';
 import { neverIdle } from '../helpers/store/never-idle.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';

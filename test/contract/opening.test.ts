@@ -13,11 +13,11 @@ import { isRingletError } from '../../lib/core/errors.ts';
 import { spaceNames } from '../../lib/core/store/keyspace-id.ts';
 import type { HighWaterMark, OpenReport } from '../../lib/core/store/opening.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
-import type { DiskImage, SimulatedDisk } from '../../lib/sim/disk/disk.ts';
-import type { SimulatedStore } from '../../lib/sim/disk/simulated-store.ts';
-import { HighWaterMarkFile } from '../../workers/store/high-water-mark.ts';
-import { type NodeStore, openNodeStore } from '../../workers/store/open-store.ts';
-import { logSuffixes } from '../../workers/wal/file-names.ts';
+import type { DiskImage, SimulatedDisk } from '../../lib/simulator/shared/disk/disk.ts';
+import type { SimulatedStore } from '../../lib/simulator/shared/disk/simulated-store.ts';
+import { HighWaterMarkFile } from '../../workers/storage/store/high-water-mark.ts';
+import { type NodeStore, openNodeStore } from '../../workers/storage/store/open-store.ts';
+import { logSuffixes } from '../../workers/storage/wal/file-names.ts';
 import { createDisk, openDisk, Syncs } from '../helpers/store/disk-fixture.ts';
 import {
   bytesOf,

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
-import type { SimulatedDisk } from '../../lib/sim/disk/disk.ts';
+import type { SimulatedDisk } from '../../lib/simulator/shared/disk/disk.ts';
 import { createDisk, openDisk, Syncs } from '../helpers/store/disk-fixture.ts';
 import { readContract } from './read-contract.ts';
 import { type DiskFaults, storeContract } from './store-contract.ts';

@@ -7,7 +7,7 @@ import test from 'ava';
 import Database from 'better-sqlite3';
 import type { Durability } from '../../lib/core/config/durability.ts';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
-import { openNodeStore } from '../../workers/store/open-store.ts';
+import { openNodeStore } from '../../workers/storage/store/open-store.ts';
 import { createFile } from '../helpers/store/filled-store.ts';
 import { smallLimits } from '../helpers/store/small-limits.ts';
 import { storeOptions, temporaryFolder } from '../helpers/store/store-fixture.ts';

@@ -2,7 +2,7 @@
  * Narrow simulator plans for the mutants that the bucket workload detects. They fix the
  * configuration, so that a seed chooses little more than the order of requests and faults.
  */
-import type { Plan } from '../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../lib/simulator/model-host/plan/plan.ts';
 
 /** Returns the fields for N, R and W, where all W replicas must fsync. */
 export function quorums(n: number, r: number, w: number): Partial<Plan> {

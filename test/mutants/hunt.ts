@@ -5,7 +5,7 @@
 import { Worker } from 'node:worker_threads';
 import type { Change } from '../../bench/harness/source-changes.ts';
 import { inParallel } from '../../lib/core/base/parallel.ts';
-import type { Plan } from '../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../lib/simulator/model-host/plan/plan.ts';
 import { invariantOf, type Mutant, type NamedTest } from './mutant.ts';
 import { runTest } from './run-test.ts';
 

@@ -4,7 +4,7 @@
  * The seed, rather than the plan, decides whether the map has indexes or a watch. A mutant that needs one
  * of these is detected by about half of the seeds at most.
  */
-import type { Plan } from '../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../lib/simulator/model-host/plan/plan.ts';
 import { healthy, quorums } from './bucket-plans.ts';
 
 /** The only faults are the workload's own process crashes. */

@@ -1,7 +1,7 @@
 /** The definition of a mutant. */
 
 import type { Change } from '../../bench/harness/source-changes.ts';
-import type { Plan } from '../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../lib/simulator/model-host/plan/plan.ts';
 import type { HostPlan } from '../helpers/real-host/host-plan.ts';
 
 /** Selects the AVA tests of one file whose titles contain `title`. */

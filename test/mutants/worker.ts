@@ -41,7 +41,7 @@ async function simulate(run: HuntRun): Promise<Found[]> {
 }
 
 async function runInWorld({ seed, plan, isTwice, bulkInvariants }: HuntRun) {
-  const { drawPlan } = await import('../../lib/sim/plan/draw-plan.ts');
+  const { drawPlan } = await import('../../lib/simulator/model-host/plan/draw-plan.ts');
   const { runSeed } = await import('../simulator/swarm/run-seed.ts');
   const { runSeedTwice } = await import('../simulator/swarm/determinism.ts');
   const { runBulkSeed } = await import('../simulator/bulk/run-bulk-seed.ts');

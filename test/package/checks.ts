@@ -70,8 +70,7 @@ export const moduleChecks: readonly PackageCheck[] = [
   exampleCheck,
   {
     title: 'ringlet bench runs the example workload, and a copy of its TypeScript source',
-    advice:
-      'Check lib/benchmarking/engine/workloads/module/source.ts, and `dist/examples` in build.js.',
+    advice: 'Check lib/benchmarking/workloads/module/source.ts, and `dist/examples` in build.js.',
     check: async (run) => {
       const example = 'node_modules/ringlet/dist/examples/bank-workload';
       await run('node', '--eval', `require('node:fs').copyFileSync('${example}.ts', 'bank.ts')`);

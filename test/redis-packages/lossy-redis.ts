@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import type { ExecutionContext } from 'ava';
-import { type Request, RequestParser } from '../../lib/testing/serve/redis/request-parser.ts';
+import { type Request, RequestParser } from '../../lib/emulators/redis/request-parser.ts';
 import { encode, openRealRedis } from '../helpers/serve/real-redis.ts';
 
 const WRITE = /^(?:set|del|incr\w*|eval(?:sha)?|publish)$/i;

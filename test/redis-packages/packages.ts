@@ -4,7 +4,7 @@
  */
 import test, { type ExecutionContext } from 'ava';
 import { Redis } from 'ioredis';
-import { serve } from '../../lib/testing/serve/serve.ts';
+import { serve } from '../../lib/emulators/serve.ts';
 import { hasRedis } from '../helpers/serve/real-redis.ts';
 import { openServedCluster } from '../helpers/serve/served-cluster.ts';
 import { openLossyRedis } from './lossy-redis.ts';

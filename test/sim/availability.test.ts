@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { json } from '../../lib/index.ts';
-import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
+import { drawPlan } from '../../lib/simulator/model-host/plan/draw-plan.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 import { seed } from '../helpers/runner/seed.ts';

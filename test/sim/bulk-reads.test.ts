@@ -1,7 +1,7 @@
 /** Counts the reads and decodes of bulk operations, and tests the cases in which they must be repeated. */
 import test from 'ava';
-import { keyAfterPrefix, scanRecords } from '../../lib/client/bucket/scan.ts';
 import type { Client } from '../../lib/client/client.ts';
+import { keyAfterPrefix, scanRecords } from '../../lib/client/scans/scan.ts';
 import {
   indexPrefix,
   mapPrefix,

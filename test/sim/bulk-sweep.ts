@@ -1,7 +1,7 @@
 /** Runs only the bulk run of many seeds, in one thread. It exits with status 1 if a seed fails. */
 
 import { Command } from 'commander';
-import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
+import { drawPlan } from '../../lib/simulator/model-host/plan/draw-plan.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { runHostSeed } from '../helpers/real-host/run-host-seed.ts';
 import { startWatchdog } from '../helpers/runner/watchdog.ts';

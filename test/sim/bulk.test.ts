@@ -1,6 +1,6 @@
 /** Tests the bulk run of a seed, and the linearizability checker that it uses. */
 import test from 'ava';
-import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
+import { drawPlan } from '../../lib/simulator/model-host/plan/draw-plan.ts';
 import { runBulkSeed } from '../simulator/bulk/run-bulk-seed.ts';
 import { ABSENT, RegisterHistory } from '../simulator/checkers/register-history.ts';
 

@@ -3,7 +3,10 @@ import { inspect } from 'node:util';
 import test from 'ava';
 import { string } from '../../lib/core/base/codecs.ts';
 import type { ChangeRequest } from '../../lib/core/ring/ring-change.ts';
-import { SimulatedCluster, type SimulatedClusterOptions } from '../../lib/sim/simulated-cluster.ts';
+import {
+  SimulatedCluster,
+  type SimulatedClusterOptions,
+} from '../../lib/simulator/model-host/simulated-cluster.ts';
 
 const keys = Array.from({ length: 16 }, (_, index) => `k${index}`);
 const CHANGE_MS = 20_000;

@@ -4,8 +4,8 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
-import { hasSeparateValue } from '../../lib/sim/disk/separate-values.ts';
-import { World } from '../../lib/sim/world/world.ts';
+import { World } from '../../lib/simulator/model-host/world/world.ts';
+import { hasSeparateValue } from '../../lib/simulator/shared/disk/separate-values.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
 import { bytesOf, keyOf } from '../helpers/store/store-fixture.ts';
 

@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Cluster } from '../../lib/index.ts';
 import type { ItemAccess } from '../../lib/maps/contract/store/item-access.ts';
-import type { VirtualProcess } from '../../lib/virtual-host/virtual-process.ts';
+import type { VirtualProcess } from '../../lib/simulator/real-host/virtual-process.ts';
 import { upTo } from '../helpers/isolation/tuned-cluster.ts';
 import {
   type DeadlineScenario,

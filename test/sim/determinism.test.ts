@@ -3,8 +3,8 @@
  * runs diverge, the first differing step is reported.
  */
 import test from 'ava';
-import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
-import type { World } from '../../lib/sim/world/world.ts';
+import { drawPlan } from '../../lib/simulator/model-host/plan/draw-plan.ts';
+import type { World } from '../../lib/simulator/model-host/world/world.ts';
 import { runSeedTwice } from '../simulator/swarm/determinism.ts';
 import { runSeed } from '../simulator/swarm/run-seed.ts';
 

@@ -1,6 +1,6 @@
 /** Tests that an index stays complete when only some nodes have clocks that are ahead. */
 import test from 'ava';
-import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../lib/simulator/model-host/simulated-cluster.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 
 const HOUR_MS = 3_600_000;

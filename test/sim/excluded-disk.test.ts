@@ -3,8 +3,8 @@
  * c are on disk x, and node b is on disk y.
  */
 import test from 'ava';
+import { JobQueue } from '../../lib/adapters/jobs.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
-import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
 import { a, aloneOf, b, c, openOnDisks } from '../helpers/cluster/on-disks.ts';
 import type { FixtureOptions, VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 import { listOf } from '../helpers/runner/list-of.ts';

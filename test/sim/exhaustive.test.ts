@@ -11,9 +11,9 @@ import type { RingletError } from '../../lib/core/errors.ts';
 import { MessageKind } from '../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
-import { withForbiddenGlobals } from '../../lib/sim/world/forbidden-globals.ts';
-import type { SchedulerOptions } from '../../lib/sim/world/scheduler.ts';
-import { World } from '../../lib/sim/world/world.ts';
+import { withForbiddenGlobals } from '../../lib/simulator/model-host/world/forbidden-globals.ts';
+import type { SchedulerOptions } from '../../lib/simulator/model-host/world/scheduler.ts';
+import { World } from '../../lib/simulator/model-host/world/world.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
 import { bytesOf, keyOf } from '../helpers/store/store-fixture.ts';
 

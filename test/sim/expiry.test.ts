@@ -4,11 +4,11 @@
  * are eventually garbage-collected.
  */
 import test, { type ExecutionContext } from 'ava';
-import type { Bucket } from '../../lib/client/bucket/bucket.ts';
+import type { Bucket } from '../../lib/buckets/bucket.ts';
 import { string } from '../../lib/core/base/codecs.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { type ErrorCode, isRingletError } from '../../lib/core/errors.ts';
-import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../lib/simulator/model-host/simulated-cluster.ts';
 
 const KEY_COUNT = 12;
 const DURATION_MS = 60_000;

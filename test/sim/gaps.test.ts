@@ -13,8 +13,8 @@ import {
 import { Prng } from '../../lib/core/base/prng.ts';
 import { JobQueue } from '../../lib/jobs/job-queue.ts';
 import { partsOf } from '../../lib/maps/api/public/cluster-map.ts';
-import type { UnreadableRange } from '../../lib/sim/disk/salvage.ts';
-import { hasSeparateValue } from '../../lib/sim/disk/separate-values.ts';
+import type { UnreadableRange } from '../../lib/simulator/shared/disk/salvage.ts';
+import { hasSeparateValue } from '../../lib/simulator/shared/disk/separate-values.ts';
 import { json, SimulatedCluster } from '../../lib/simulator.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
 import { listOf } from '../helpers/runner/list-of.ts';

@@ -1,7 +1,7 @@
 /** Tests that the cost of gossip for each node does not grow with the cluster. */
 import test from 'ava';
 import { MessageKind } from '../../lib/core/protocol/messages.ts';
-import { World } from '../../lib/sim/world/world.ts';
+import { World } from '../../lib/simulator/model-host/world/world.ts';
 
 test('a ring change costs each of 100 nodes a few messages and writes', (t) => {
   let messageCount = 0;

@@ -2,8 +2,8 @@
 import test, { type ExecutionContext } from 'ava';
 import { allPartitions, indexPrefix, mapPrefix } from '../../lib/core/base/address.ts';
 import type { ItemKey } from '../../lib/core/base/key.ts';
-import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
-import type { World } from '../../lib/sim/world/world.ts';
+import { SimulatedCluster } from '../../lib/simulator/model-host/simulated-cluster.ts';
+import type { World } from '../../lib/simulator/model-host/world/world.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 

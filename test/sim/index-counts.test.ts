@@ -15,7 +15,7 @@ import { restoreIndexEntry } from '../../lib/maps/api/index/map-indexes.ts';
 import { environmentOf } from '../../lib/maps/api/internal.ts';
 import type { ItemLocation } from '../../lib/maps/contract/format/item.ts';
 import { MapMetadata } from '../../lib/recovery/map-metadata.ts';
-import type { World } from '../../lib/sim/world/world.ts';
+import type { World } from '../../lib/simulator/model-host/world/world.ts';
 import type { SimulatedClusterOptions } from '../../lib/simulator.ts';
 import { atEachMoment, endOf, openSmallCluster } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';

@@ -1,11 +1,11 @@
 /** Tests map indexes under outages, under races and at their limits, in virtual time. */
 
 import test from 'ava';
-import { keyAfterPrefix, scanRecords } from '../../lib/client/bucket/scan.ts';
+import { structured } from '../../lib/adapters/structured.ts';
 import type { Client } from '../../lib/client/client.ts';
+import { keyAfterPrefix, scanRecords } from '../../lib/client/scans/scan.ts';
 import { indexPrefix, type RecordKey } from '../../lib/core/base/address.ts';
-import { structured } from '../../lib/embedding/adapters/structured.ts';
-import { copyIndexes } from '../../lib/embedding/move/copy-indexes.ts';
+import { copyIndexes } from '../../lib/dynamodb/move/copy-indexes.ts';
 import { bytes, type ClusterMap, type IndexOptions, json } from '../../lib/index.ts';
 import { findItem } from '../../lib/maps/contract/format/item.ts';
 import { nextId } from '../../lib/maps/contract/format/map-index.ts';

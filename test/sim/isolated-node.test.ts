@@ -1,7 +1,7 @@
 /** Tests which keys must stay available while a node is isolated (I21). */
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
-import type { LocatedKey } from '../../lib/sim/plan/buckets.ts';
+import type { LocatedKey } from '../../lib/simulator/model-host/plan/buckets.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 import { isServableWithout } from '../simulator/swarm/isolated-node.ts';
 

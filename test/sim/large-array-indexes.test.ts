@@ -1,6 +1,6 @@
 /** Tests indexes on arrays with thousands of elements, in virtual time. */
 import test from 'ava';
-import { keyAfterPrefix, scanRecords } from '../../lib/client/bucket/scan.ts';
+import { keyAfterPrefix, scanRecords } from '../../lib/client/scans/scan.ts';
 import { indexPrefix, isIndexKey, type RecordKey } from '../../lib/core/base/address.ts';
 import { REMOVAL } from '../../lib/maps/contract/store/item-change.ts';
 import { endOf, openSmallCluster } from '../helpers/cluster/interruptions.ts';

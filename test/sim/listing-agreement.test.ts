@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { exportLines } from '../../lib/cluster/export.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { isTransient } from '../../lib/core/base/transient.ts';
-import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../lib/simulator/model-host/simulated-cluster.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 import { seed as sweepSeed } from '../helpers/runner/seed.ts';

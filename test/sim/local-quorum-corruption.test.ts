@@ -2,7 +2,7 @@
 import test from 'ava';
 import { string } from '../../lib/core/base/codecs.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
-import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../lib/simulator/model-host/simulated-cluster.ts';
 
 async function openWithCorruptZone(n: number) {
   const replication = { n, local: true };

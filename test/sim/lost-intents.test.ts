@@ -9,7 +9,7 @@ import {
   SEQUENCE_KEY,
 } from '../../lib/core/base/address.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
-import type { UnreadableRange } from '../../lib/sim/disk/salvage.ts';
+import type { UnreadableRange } from '../../lib/simulator/shared/disk/salvage.ts';
 import { json } from '../../lib/simulator.ts';
 import { InDoubtFixture } from '../helpers/cluster/in-doubt-fixture.ts';
 import { listOf } from '../helpers/runner/list-of.ts';

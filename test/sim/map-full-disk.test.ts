@@ -3,7 +3,7 @@ import test, { type ExecutionContext } from 'ava';
 import { exportLines } from '../../lib/cluster/export.ts';
 import { mapPrefix, recordKey } from '../../lib/core/base/address.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
-import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../lib/simulator/model-host/simulated-cluster.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 

@@ -1,7 +1,7 @@
 /** Tests in-doubt writes and recovery, after a crash and after a clean shutdown. */
 
 import test from 'ava';
-import { keyAfterPrefix } from '../../lib/client/bucket/scan.ts';
+import { keyAfterPrefix } from '../../lib/client/scans/scan.ts';
 import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';
 import { warmUp } from '../../lib/cluster/warm-up.ts';
 import { mapPrefix, type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';

@@ -6,9 +6,9 @@
 import test from 'ava';
 import { string } from '../../lib/core/base/codecs.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
-import { simulate } from '../../lib/sim/simulate.ts';
-import type { SimulatedSession } from '../../lib/sim/simulate-options.ts';
-import type { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+import { simulate } from '../../lib/simulator/model-host/simulate.ts';
+import type { SimulatedSession } from '../../lib/simulator/model-host/simulate-options.ts';
+import type { SimulatedCluster } from '../../lib/simulator/model-host/simulated-cluster.ts';
 
 const SEED_COUNT = 10;
 const keys = Array.from({ length: 24 }, (_, index) => `k${index}`);

@@ -2,7 +2,10 @@
 import test from 'ava';
 import { string } from '../../lib/core/base/codecs.ts';
 import { latencyBetween } from '../../lib/core/config/zone-latency.ts';
-import { SimulatedCluster, type SimulatedClusterOptions } from '../../lib/sim/simulated-cluster.ts';
+import {
+  SimulatedCluster,
+  type SimulatedClusterOptions,
+} from '../../lib/simulator/model-host/simulated-cluster.ts';
 
 const zones = ['us', 'eu', 'ap'];
 const zoneLatencyMs = { 'us:eu': 10, 'ap:us': 110, 'eu:ap': 90 };

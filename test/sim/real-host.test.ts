@@ -2,9 +2,9 @@
 import test from 'ava';
 import { nodeAddress } from '../../lib/core/base/address.ts';
 import { allocateBytes } from '../../lib/core/base/bytes.ts';
-import { VirtualPort } from '../../lib/virtual-host/virtual-links.ts';
-import { VirtualLoop } from '../../lib/virtual-host/virtual-loop.ts';
-import { VirtualProcess } from '../../lib/virtual-host/virtual-process.ts';
+import { VirtualPort } from '../../lib/simulator/real-host/virtual-links.ts';
+import { VirtualLoop } from '../../lib/simulator/real-host/virtual-loop.ts';
+import { VirtualProcess } from '../../lib/simulator/real-host/virtual-process.ts';
 import { playOnHost, runHostSeed } from '../helpers/real-host/run-host-seed.ts';
 
 test.serial('a paused process runs its tasks late, and a killed one never does', async (t) => {

@@ -10,9 +10,9 @@ import test from 'ava';
 import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import type { ChangeRequest } from '../../lib/core/ring/ring-change.ts';
-import { withForbiddenGlobals } from '../../lib/sim/world/forbidden-globals.ts';
-import { isEqualEverywhere, storedKeys } from '../../lib/sim/world/stored-keys.ts';
-import { World } from '../../lib/sim/world/world.ts';
+import { withForbiddenGlobals } from '../../lib/simulator/model-host/world/forbidden-globals.ts';
+import { isEqualEverywhere, storedKeys } from '../../lib/simulator/model-host/world/stored-keys.ts';
+import { World } from '../../lib/simulator/model-host/world/world.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
 import { bytesOf, keyOf } from '../helpers/store/store-fixture.ts';
 

@@ -4,13 +4,13 @@
  * quorums are strict and R + W > N.
  */
 import test, { type ExecutionContext } from 'ava';
-import type { Bucket } from '../../lib/client/bucket/bucket.ts';
-import type { ScanOptions } from '../../lib/client/bucket/scan.ts';
+import type { Bucket } from '../../lib/buckets/bucket.ts';
+import type { ScanOptions } from '../../lib/client/scans/scan.ts';
 import { string } from '../../lib/core/base/codecs.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { type ErrorCode, isRingletError } from '../../lib/core/errors.ts';
 import type { ChangeRequest } from '../../lib/core/ring/ring-change.ts';
-import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../lib/simulator/model-host/simulated-cluster.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 
 const KEY_COUNT = 200;

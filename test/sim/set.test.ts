@@ -4,8 +4,8 @@
  */
 import test from 'ava';
 import { json } from '../../lib/core/base/json.ts';
-import { simulate } from '../../lib/sim/simulate.ts';
-import type { SimulatedSession } from '../../lib/sim/simulate-options.ts';
+import { simulate } from '../../lib/simulator/model-host/simulate.ts';
+import type { SimulatedSession } from '../../lib/simulator/model-host/simulate-options.ts';
 
 /** Virtual milliseconds. */
 interface Interval {

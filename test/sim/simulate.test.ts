@@ -4,15 +4,15 @@
 import test from 'ava';
 import { string } from '../../lib/core/base/codecs.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
-import { faultKinds } from '../../lib/sim/plan/plan.ts';
-import { describeFailure, simulate } from '../../lib/sim/simulate.ts';
+import { faultKinds } from '../../lib/simulator/model-host/plan/plan.ts';
+import { describeFailure, simulate } from '../../lib/simulator/model-host/simulate.ts';
 import type {
   SimulatedSession,
   SimulateFailure,
   SimulateOptions,
   SimulateScope,
-} from '../../lib/sim/simulate-options.ts';
-import type { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+} from '../../lib/simulator/model-host/simulate-options.ts';
+import type { SimulatedCluster } from '../../lib/simulator/model-host/simulated-cluster.ts';
 
 type Phase = SimulateFailure['phase'];
 

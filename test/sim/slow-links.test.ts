@@ -5,7 +5,7 @@ import type { LinkSettings } from '../../lib/core/network/rules.ts';
 import { MessageKind } from '../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import type { ChangeRequest } from '../../lib/core/ring/ring-change.ts';
-import { type ObservedEnvelope, World } from '../../lib/sim/world/world.ts';
+import { type ObservedEnvelope, World } from '../../lib/simulator/model-host/world/world.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
 import { seed } from '../helpers/runner/seed.ts';
 import { keyOf } from '../helpers/store/store-fixture.ts';

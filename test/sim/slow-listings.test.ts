@@ -3,7 +3,7 @@
  * pages, but expiry, cancellation and the limit must still apply to each item when it is yielded.
  */
 import test from 'ava';
-import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../lib/simulator/model-host/simulated-cluster.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 
 async function openGroup() {

@@ -3,7 +3,7 @@ import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { DISK_PREFIX } from '../../lib/core/ring/disks.ts';
 import { string } from '../../lib/index.ts';
-import { World } from '../../lib/sim/world/world.ts';
+import { World } from '../../lib/simulator/model-host/world/world.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { checkWritableSides } from '../simulator/swarm/writable-sides.ts';
 

@@ -4,9 +4,9 @@
  */
 import test from 'ava';
 import { bucketPrefix } from '../../lib/core/base/address.ts';
-import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
-import { faultKinds } from '../../lib/sim/plan/plan.ts';
-import { World } from '../../lib/sim/world/world.ts';
+import { drawPlan } from '../../lib/simulator/model-host/plan/draw-plan.ts';
+import { faultKinds } from '../../lib/simulator/model-host/plan/plan.ts';
+import { World } from '../../lib/simulator/model-host/world/world.ts';
 import { seed as sweepSeed } from '../helpers/runner/seed.ts';
 import { describeViolation } from '../helpers/runner/swarm.ts';
 import { checkServed } from '../simulator/swarm/liveness.ts';

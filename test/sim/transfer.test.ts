@@ -9,7 +9,7 @@ import {
 import { assert } from '../../lib/core/base/assert.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import type { ChangeRequest } from '../../lib/core/ring/ring-change.ts';
-import { World } from '../../lib/sim/world/world.ts';
+import { World } from '../../lib/simulator/model-host/world/world.ts';
 
 const replication = { n: 3, r: 2, w: 2, pr: 0, pw: 0, strict: false };
 const settings = { replication, timeoutMs: 60_000, signal: null, required: [] };

@@ -1,7 +1,7 @@
 /** Tests the rules of unique indexes, in virtual time. */
 
 import test from 'ava';
-import { structured } from '../../lib/embedding/adapters/structured.ts';
+import { structured } from '../../lib/adapters/structured.ts';
 import { bytes, type IndexOptions } from '../../lib/index.ts';
 import { openSmallCluster } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';

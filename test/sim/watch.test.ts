@@ -3,7 +3,7 @@ import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterMap, ItemChange, ItemChanges, ItemKey } from '../../lib/index.ts';
 import { ClusterMap as OwnMap } from '../../lib/maps/api/public/cluster-map.ts';
-import type { WorldObserver } from '../../lib/sim/world/observers.ts';
+import type { WorldObserver } from '../../lib/simulator/model-host/world/observers.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { isScanRequest } from '../helpers/cluster/read-traffic.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';

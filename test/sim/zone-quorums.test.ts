@@ -3,7 +3,10 @@ import test from 'ava';
 import type { PartitionId } from '../../lib/core/base/address.ts';
 import { string } from '../../lib/core/base/codecs.ts';
 import { zoneShares } from '../../lib/core/config/local-quorums.ts';
-import { SimulatedCluster, type SimulatedClusterOptions } from '../../lib/sim/simulated-cluster.ts';
+import {
+  SimulatedCluster,
+  type SimulatedClusterOptions,
+} from '../../lib/simulator/model-host/simulated-cluster.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 
 const LATENCY_MS = 40;

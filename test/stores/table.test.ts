@@ -2,7 +2,7 @@
  * Runs the map conformance suite on a table in Ringlet's own DynamoDB server. Under `ringlet try`,
  * it uses that command's server.
  */
-import { markedServers } from '../../lib/testing/serve/test-environment.ts';
+import { markedServers } from '../../lib/emulators/test-environment.ts';
 import { startOwnServer } from '../helpers/table/table-servers.ts';
 import { traitsOf } from './exceptions.ts';
 import { openSuite } from './suite/open-suite.ts';

@@ -3,10 +3,10 @@
  */
 import { spawnSync } from 'node:child_process';
 import test from 'ava';
-import { RingletStore } from '../../lib/embedding/adapters/keyv.ts';
-import { RingletLevel } from '../../lib/embedding/adapters/level.ts';
+import { RingletStore } from '../../lib/adapters/keyv.ts';
+import { RingletLevel } from '../../lib/adapters/level.ts';
+import { serve } from '../../lib/emulators/serve.ts';
 import { Cluster, string } from '../../lib/index.ts';
-import { serve } from '../../lib/testing/serve/serve.ts';
 import { projectFolder } from '../helpers/project/project-files.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 import { shareQueueName } from '../helpers/store/shared-queue-name.ts';

@@ -1,13 +1,13 @@
 /** An argument that would be ignored or misread is rejected. */
 import { promisify } from 'node:util';
 import test from 'ava';
-import { JobQueue, jobMetrics } from '../../lib/embedding/adapters/jobs.ts';
-import { RingletStore } from '../../lib/embedding/adapters/keyv.ts';
-import { RingletLevel } from '../../lib/embedding/adapters/level.ts';
-import { SessionStore } from '../../lib/embedding/adapters/session.ts';
+import { JobQueue, jobMetrics } from '../../lib/adapters/jobs.ts';
+import { RingletStore } from '../../lib/adapters/keyv.ts';
+import { RingletLevel } from '../../lib/adapters/level.ts';
+import { SessionStore } from '../../lib/adapters/session.ts';
+import { serve } from '../../lib/emulators/serve.ts';
 import { Cluster, string } from '../../lib/index.ts';
 import { handleOf } from '../../lib/maps/api/public/cluster-map.ts';
-import { serve } from '../../lib/testing/serve/serve.ts';
 
 const invalid = { code: 'RINGLET_OPTION_INVALID' };
 const suspicious = { code: 'RINGLET_SUSPICIOUS_CALL' };

@@ -4,8 +4,8 @@ import os from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Redis } from 'ioredis';
+import { serve } from '../../lib/emulators/serve.ts';
 import { Cluster, connect, string } from '../../lib/index.ts';
-import { serve } from '../../lib/testing/serve/serve.ts';
 import { SharedProcess } from '../helpers/shared/shared-process.ts';
 
 const ZONE_1 = ['a', 'd'];

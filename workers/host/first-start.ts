@@ -22,8 +22,12 @@ import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
 import { canServeRequests, haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import { MARK_MISSING, type OpenReport } from '../../lib/core/store/opening.ts';
-import { type ClusterFile, canOpenWith, progressEntryOf } from '../directory/cluster-file.ts';
-import { reportsFileLimit, reportsReadError } from '../store/store-errors.ts';
+import {
+  type ClusterFile,
+  canOpenWith,
+  progressEntryOf,
+} from '../storage/directory/cluster-file.ts';
+import { reportsFileLimit, reportsReadError } from '../storage/store/store-errors.ts';
 import { hostTime } from '../system/host-time.ts';
 import { readRetryDelaysMs } from '../system/read-retries.ts';
 import type { NodeStartReport, Peers } from '../transport/thread-messages.ts';

@@ -20,10 +20,11 @@ import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import { DiskRedundancy } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { HostEvent } from '../../lib/core/runtime/host.ts';
-import type { DataDirectory } from '../directory/data-directory.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { randomNumber } from '../system/random.ts';
+import type { ThreadWorker } from '../system/thread-worker.ts';
 import type { StoreSettings } from '../transport/thread-messages.ts';
-import { HostBackups } from './host-backups.ts';
+import { HostBackups } from './backup/host-backups.ts';
 import { HostClients } from './host-clients.ts';
 import { HostCorruption } from './host-corruption.ts';
 import { HostDisks } from './host-disks.ts';
@@ -36,7 +37,6 @@ import { HostVoided } from './host-voided.ts';
 import { NodeSupervisor } from './node-supervisor.ts';
 import type { StoreMigrations } from './store-migrations.ts';
 import { ThreadFleet } from './thread-fleet.ts';
-import type { ThreadWorker } from './thread-worker.ts';
 
 export interface ThreadHostOptions {
   readonly config: ClusterConfig;

@@ -6,9 +6,9 @@
  */
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
 import { messageOf, RingletError } from '../../lib/core/errors.ts';
-import { corruptPage } from '../store/corrupt-page.ts';
-import { HighWaterMarkFile } from '../store/high-water-mark.ts';
-import { fileError } from '../store/store-errors.ts';
+import { corruptPage } from '../storage/store/corrupt-page.ts';
+import { HighWaterMarkFile } from '../storage/store/high-water-mark.ts';
+import { fileError } from '../storage/store/store-errors.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { HostParts } from './host-state.ts';
 import type { NodeSupervisor } from './node-supervisor.ts';

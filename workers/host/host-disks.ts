@@ -19,7 +19,7 @@ import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { DiskReport, FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
 import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
-import { FIRST_DISK } from '../directory/directory-layout.ts';
+import { FIRST_DISK } from '../storage/directory/directory-layout.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
 import type { NodeSupervisor } from './node-supervisor.ts';

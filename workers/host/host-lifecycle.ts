@@ -11,7 +11,7 @@ import { decodeError } from '../../lib/core/error-serialization.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { HostCloseOptions, RestoredBackup } from '../../lib/core/runtime/host.ts';
-import { removeAbandonedDirectories } from '../directory/held-directory.ts';
+import { removeAbandonedDirectories } from '../storage/directory/held-directory.ts';
 import { virtualHost } from '../system/virtual-host.ts';
 import { CloseReporter } from './close-reporter.ts';
 import { haveEqualReplicas } from './equal-replicas.ts';

@@ -16,7 +16,7 @@ import {
   type RingChange,
   withoutDuplicates,
 } from '../../lib/core/ring/ring-change.ts';
-import type { ClusterMembers } from '../directory/cluster-file.ts';
+import type { ClusterMembers } from '../storage/directory/cluster-file.ts';
 import type { ThreadNotice } from '../transport/thread-messages.ts';
 import type { HostParts } from './host-state.ts';
 import type { NodeSupervisor } from './node-supervisor.ts';

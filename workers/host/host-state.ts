@@ -8,8 +8,8 @@ import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { DiskRedundancy } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { FolderReport, HostEvent, HostNode } from '../../lib/core/runtime/host.ts';
-import type { DataDirectory } from '../directory/data-directory.ts';
-import { directoryOfNode } from '../directory/node-location.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import { directoryOfNode } from '../storage/directory/node-location.ts';
 import type { NodeState } from '../transport/thread-messages.ts';
 import type { ThreadFleet } from './thread-fleet.ts';
 

@@ -5,8 +5,8 @@
 import { describeVoided, formatVoided } from '../../lib/cluster/voided-values.ts';
 import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import type { LocatedWrite } from '../../lib/maps/contract/format/item.ts';
-import { isHanging } from '../directory/disk-probes.ts';
-import { listVoidedFiles, writeVoidedFile } from '../directory/voided-files.ts';
+import { isHanging } from '../storage/directory/disk-probes.ts';
+import { listVoidedFiles, writeVoidedFile } from '../storage/directory/voided-files.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { HostParts } from './host-state.ts';
 

@@ -27,7 +27,7 @@ import {
 import type { LostStore } from '../../lib/core/runtime/host.ts';
 import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import type { LowFactor } from '../../lib/core/runtime/low-factors.ts';
-import { hasOlderFormat } from '../store/store-file.ts';
+import { hasOlderFormat } from '../storage/store/store-file.ts';
 import { setTimeout } from '../system/host-time.ts';
 import { ioThreadLimitOf, ioThreads } from '../system/io-threads.ts';
 import { virtualHost } from '../system/virtual-host.ts';

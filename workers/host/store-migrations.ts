@@ -8,7 +8,7 @@
 import { bindContext, runDetached } from '../../lib/core/base/async-context.ts';
 import type { ClusterOptions, MigrationProgress } from '../../lib/core/config/cluster-options.ts';
 import { quote } from '../../lib/core/errors.ts';
-import type { StoreProgress } from '../store/store-files.ts';
+import type { StoreProgress } from '../storage/store/store-files.ts';
 import { warnOfListenerError } from './listener-errors.ts';
 
 export class StoreMigrations {

@@ -25,6 +25,7 @@ import {
 import { createChannel, takeMessages } from '../system/channels.ts';
 import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
 import { cpuTimeMs } from '../system/processes.ts';
+import { ThreadWorker } from '../system/thread-worker.ts';
 import { virtualHost } from '../system/virtual-host.ts';
 import { explainChangedPackage, explainMissingFile } from '../thread/assert-unbundled.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
@@ -37,7 +38,6 @@ import {
 } from '../transport/thread-messages.ts';
 import { InlineThread } from './inline-thread.ts';
 import type { ThreadRunner } from './thread-runner.ts';
-import { ThreadWorker } from './thread-worker.ts';
 
 /** A running thread. A restart creates a new object. */
 export interface Thread {

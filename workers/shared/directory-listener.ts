@@ -4,15 +4,15 @@
 
 import fs from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
-import { CLUSTER_FILE } from '../directory/directory-names.ts';
+import { CLUSTER_FILE } from '../storage/directory/directory-names.ts';
 import {
   findSocket,
   listenIn,
   probeSocketName,
   removeSocket,
   SOCKET_FILE,
-} from '../directory/socket-path.ts';
-import { findVirtualDirectory } from '../directory/virtual-directory.ts';
+} from '../storage/directory/socket-path.ts';
+import { findVirtualDirectory } from '../storage/directory/virtual-directory.ts';
 
 /**
  * The maximum number of connections. Joined clients have their own limit, so this one bounds

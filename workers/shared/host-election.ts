@@ -5,8 +5,8 @@
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { isRingletError, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
-import { lockedError } from '../directory/directory-lock.ts';
 import { hostClosedError } from '../host/host-state.ts';
+import { lockedError } from '../storage/directory/directory-lock.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { ClusterLocation } from './cluster-location.ts';
 import { InProcessHost } from './in-process-host.ts';

@@ -11,10 +11,10 @@ import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/a
 import type { VerdictFilter } from '../../lib/core/network/observers.ts';
 import type { RingMember } from '../../lib/core/ring/ring.ts';
 import type { ClusterHost, EarlierEvent, HostEvent } from '../../lib/core/runtime/host.ts';
-import type { BackupResult } from '../backup/writer/copy-writer.ts';
-import type { DirectoryLayout } from '../directory/directory-layout.ts';
 import type { UsedAddresses } from '../host/host-ring.ts';
-import type { BackupProgress } from '../store/store-files.ts';
+import type { BackupResult } from '../storage/backup/writer/copy-writer.ts';
+import type { DirectoryLayout } from '../storage/directory/directory-layout.ts';
+import type { BackupProgress } from '../storage/store/store-files.ts';
 import type { ForwardedMethod } from './call-validator.ts';
 
 /** The fixed channel numbers of a {@link Wire}. The channels for links to threads follow them. */

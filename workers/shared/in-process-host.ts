@@ -9,13 +9,16 @@ import { messageOf, quote } from '../../lib/core/errors.ts';
 import type { HostCloseOptions } from '../../lib/core/runtime/host.ts';
 import type { OwnItems } from '../../lib/maps/contract/store/item-access.ts';
 import { cacheSettingsOf, openItems } from '../../lib/maps/sequencer/access/open-items.ts';
-import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
-import { awaitOwnerExits } from '../directory/hold-cluster.ts';
-import { findVirtualDirectory, openVirtualDirectory } from '../directory/virtual-directory.ts';
 import { watchForIdleness } from '../host/forgotten-close.ts';
 import { environmentOf, type StartedHost, shapeOptionsOf, startHost } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
-import { endWorkers, startWorkers } from '../host/thread-worker.ts';
+import { type DataDirectory, openDataDirectory } from '../storage/directory/data-directory.ts';
+import { awaitOwnerExits } from '../storage/directory/hold-cluster.ts';
+import {
+  findVirtualDirectory,
+  openVirtualDirectory,
+} from '../storage/directory/virtual-directory.ts';
+import { endWorkers, startWorkers } from '../system/thread-worker.ts';
 import { perProcess } from '../system/virtual-host.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { ProcessServer } from './process-server.ts';

@@ -2,7 +2,7 @@
  * The URLs of the web UIs that this process serves, which `ringlet ctl page` asks the host for. A URL
  * contains a secret, so it travels only over the data directory's socket, and is never written to a file.
  */
-import { realPathOf } from '../directory/real-paths.ts';
+import { realPathOf } from '../storage/directory/real-paths.ts';
 
 const pages = new Set<{ readonly directory: string; readonly url: string }>();
 

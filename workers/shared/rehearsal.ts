@@ -8,8 +8,8 @@ import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { ClusterMap } from '../../lib/maps/api/public/cluster-map.ts';
 import { cacheSettingsOf, openItems } from '../../lib/maps/sequencer/access/open-items.ts';
 import { openHost } from '../host/open-host.ts';
-import { startWorkers, type ThreadWorker } from '../host/thread-worker.ts';
 import { hostTime } from '../system/host-time.ts';
+import { startWorkers, type ThreadWorker } from '../system/thread-worker.ts';
 
 /** A cluster in memory would not run the code of the stores. */
 const OPTIONS: ClusterOptions = { nodes: 3, threads: 1, durability: 'normal' };

@@ -16,7 +16,8 @@ import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { NodeMeter } from '../../lib/core/runtime/node-meter.ts';
 import type { TurnRunner } from '../../lib/core/runtime/turn.ts';
 import { createMemoryImage, type MemoryImage } from '../../lib/core/store/memory-store.ts';
-import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
+import type { NodeStore, NodeStoreOptions } from '../storage/store/open-store.ts';
+import type { DiskSteps } from '../storage/wal/disk-steps.ts';
 import { canceledStartError } from '../transport/control.ts';
 import type {
   ClosedNode,
@@ -24,7 +25,6 @@ import type {
   NodeStartReport,
   StopReport,
 } from '../transport/thread-messages.ts';
-import type { DiskSteps } from '../wal/disk-steps.ts';
 import { progressOf, rootsOf, stateOf } from './node-stats.ts';
 import { type NodeEnvironment, nodeOf, openNode } from './open-node.ts';
 import { StoreQueue } from './store-queue.ts';

@@ -3,7 +3,7 @@
 import type { NamedPeerStats } from '../../actors/node.ts';
 import { type MemoryUse, sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
-import type { NodeStore } from '../store/node-store.ts';
+import type { NodeStore } from '../storage/store/node-store.ts';
 import type { NodeStartReport, NodeState, NodeStats } from '../transport/thread-messages.ts';
 import { nodeOf } from './open-node.ts';
 

@@ -32,9 +32,16 @@ import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
 import { TurnRunner } from '../../lib/core/runtime/turn.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
-import { type BackupStatus, copyCountMax, StoreBackups } from '../backup/stores/store-backups.ts';
-import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
-import type { StoreFiles } from '../store/store-files.ts';
+import {
+  type BackupStatus,
+  copyCountMax,
+  StoreBackups,
+} from '../storage/backup/stores/store-backups.ts';
+import type { NodeStore, NodeStoreOptions } from '../storage/store/open-store.ts';
+import type { StoreFiles } from '../storage/store/store-files.ts';
+import { runInBackground } from '../storage/wal/disk-steps.ts';
+import { FsyncScheduler } from '../storage/wal/fsync-scheduler.ts';
+import { PAUSE_MS_MAX, PauseMonitor } from '../storage/wal/pause-request.ts';
 import {
   clearTimeout,
   type HostTimer,
@@ -57,9 +64,6 @@ import {
   type ThreadStats,
   type ThreadTask,
 } from '../transport/thread-messages.ts';
-import { runInBackground } from '../wal/disk-steps.ts';
-import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
-import { PAUSE_MS_MAX, PauseMonitor } from '../wal/pause-request.ts';
 import type { IdleHeap } from './idle-heap.ts';
 import { MailboxRouter } from './mailbox-router.ts';
 import { NodeLifecycle } from './node-lifecycle.ts';

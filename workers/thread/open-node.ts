@@ -11,13 +11,17 @@ import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { LowFactor } from '../../lib/core/runtime/low-factors.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { isAmnesia, lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
-import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
-import type { StoreProgress } from '../store/store-files.ts';
+import {
+  type NodeStore,
+  type NodeStoreOptions,
+  openStoreSteps,
+} from '../storage/store/open-store.ts';
+import type { StoreProgress } from '../storage/store/store-files.ts';
+import type { DiskSteps } from '../storage/wal/disk-steps.ts';
+import type { FsyncScheduler } from '../storage/wal/fsync-scheduler.ts';
 import { performance } from '../system/host-time.ts';
 import { ioThreads } from '../system/io-threads.ts';
 import type { NodeStart, ThreadTask } from '../transport/thread-messages.ts';
-import type { DiskSteps } from '../wal/disk-steps.ts';
-import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 /**
  * The delay before a node starts to scrub, which would slow the first requests.

@@ -5,8 +5,8 @@
  */
 
 import { forgetWarnings } from '../../lib/core/base/warn-once.ts';
-import type { VerifierTask } from '../backup/stores/verifier-messages.ts';
-import { serveVerifications } from '../backup/stores/verifier-thread.ts';
+import type { VerifierTask } from '../storage/backup/stores/verifier-messages.ts';
+import { serveVerifications } from '../storage/backup/stores/verifier-thread.ts';
 import { setImmediate } from '../system/host-time.ts';
 import { ioThreads } from '../system/io-threads.ts';
 import { threadPool } from '../system/thread-pool.ts';

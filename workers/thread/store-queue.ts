@@ -6,14 +6,14 @@
  * 2. An injected fsync delay neither prolongs a kill nor makes the thread appear hung.
  */
 
-import { clearTimeout, setTimeout } from '../system/host-time.ts';
-import { Disk } from '../wal/disk.ts';
+import { Disk } from '../storage/wal/disk.ts';
 import {
   type DiskSteps,
   runBlocking,
   runInBackground,
   throttleProgress,
-} from '../wal/disk-steps.ts';
+} from '../storage/wal/disk-steps.ts';
+import { clearTimeout, setTimeout } from '../system/host-time.ts';
 
 /** The interval between heartbeats while a procedure waits for an injected delay. */
 const HEARTBEAT_MS = 100;

@@ -3,7 +3,7 @@
  * checked before the native module is loaded.
  */
 import { parentPort } from 'node:worker_threads';
-import type { VerifierTask } from '../backup/stores/verifier-messages.ts';
+import type { VerifierTask } from '../storage/backup/stores/verifier-messages.ts';
 import { assertNodeVersion } from '../system/assert-node-version.ts';
 import type { ThreadTask } from '../transport/thread-messages.ts';
 import { firstTask } from './first-task.ts';

@@ -3,9 +3,10 @@
  * them. A worker thread does that only if the shared counters show such a write, and reads the intents itself if the
  * sequencer's thread is blocked.
  */
-import { allKeys, scanRecords } from '../../lib/client/bucket/scan.ts';
+
 import type { Client, RequestSettings } from '../../lib/client/client.ts';
 import { Overlay } from '../../lib/client/overlay.ts';
+import { allKeys, scanRecords } from '../../lib/client/scans/scan.ts';
 import { INTENT_PREFIX, type RecordKey, SEQUENCE_KEY } from '../../lib/core/base/address.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
 import { inParallel } from '../../lib/core/base/parallel.ts';

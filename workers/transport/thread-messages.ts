@@ -26,7 +26,7 @@ import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
 import type { Digest } from '../../lib/core/store/digest.ts';
 import type { HighWaterMark, OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { StoreStats } from '../../lib/core/store/partition-store.ts';
-import type { StoreProgress } from '../store/store-files.ts';
+import type { StoreProgress } from '../storage/store/store-files.ts';
 import type { MessageLink } from './message-link.ts';
 
 /** The settings that control how a node's store writes to disk. */
@@ -34,7 +34,7 @@ export interface StoreSettings {
   readonly durability: Durability;
   /**
    * True if every commit bypasses the write buffer. See `NodeStoreOptions` in
-   * `workers/store/node-store.ts`.
+   * `workers/storage/store/node-store.ts`.
    */
   readonly writesDirectly: boolean;
 }

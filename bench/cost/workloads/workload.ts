@@ -2,7 +2,7 @@
  * The interface of a workload of the cost benchmark. A workload implements the same operation on
  * each store, and verifies every result, so that a store cannot appear cheap by doing less.
  */
-import type * as Jobs from '../../../lib/embedding/adapters/jobs.ts';
+import type * as Jobs from '../../../lib/adapters/jobs.ts';
 import type * as Library from '../../../lib/index.ts';
 import type { Perform } from '../../stages/load.ts';
 import type { Floor } from '../floor/floor.ts';

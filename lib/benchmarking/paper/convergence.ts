@@ -15,8 +15,8 @@ import { assert } from '../../core/base/assert.ts';
 import { defaultBackground } from '../../core/config/background.ts';
 import type { Steward } from '../../core/config/cluster-options.ts';
 import type { ClusterOptions } from '../../index.ts';
-import type { ProposedChange } from '../../sim/internal.ts';
-import { resolveCommand, World } from '../../sim/internal.ts';
+import type { ProposedChange } from '../../simulator/internal.ts';
+import { resolveCommand, World } from '../../simulator/internal.ts';
 import type { Series } from '../charts/line-chart.ts';
 import {
   type ExperimentOptions,

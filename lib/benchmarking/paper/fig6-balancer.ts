@@ -9,7 +9,7 @@
  */
 
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
-import { countNear, type Ring } from '../../sim/internal.ts';
+import { countNear, type Ring } from '../../simulator/internal.ts';
 
 /** The interval between two runs of the balancer. */
 export const PLAN_MS = 30_000;

@@ -24,8 +24,8 @@ import {
   REPLICA_WORK,
   type Ring,
   type RingChange,
-} from '../../sim/internal.ts';
-import { ZipfianGenerator } from '../engine/workloads/ycsb/generators.ts';
+} from '../../simulator/internal.ts';
+import { ZipfianGenerator } from '../workloads/ycsb/generators.ts';
 import { PLAN_MS, planExchange, sumByOwner } from './fig6-balancer.ts';
 import { loadFractionAt } from './measure/day.ts';
 

@@ -7,7 +7,7 @@
  * Ringlet's. Ringlet's policy is expected to keep the nodes balanced all day.
  */
 import type { Steward } from '../../index.ts';
-import { stewardOf } from '../../sim/internal.ts';
+import { stewardOf } from '../../simulator/internal.ts';
 import { round } from '../../terminal/output.ts';
 import {
   type ExperimentOptions,

@@ -7,7 +7,7 @@
  */
 
 import { Prng } from '../../core/base/prng.ts';
-import { placePartitions } from '../../sim/internal.ts';
+import { placePartitions } from '../../simulator/internal.ts';
 import { round } from '../../terminal/output.ts';
 import type { Point, Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';

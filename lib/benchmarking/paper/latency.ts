@@ -9,7 +9,7 @@
  * nor disk time, and slow links determine p99.9, so the paper's other daily patterns do not appear.
  */
 import { Prng } from '../../core/base/prng.ts';
-import { drawExponential } from '../../sim/internal.ts';
+import { drawExponential } from '../../simulator/internal.ts';
 import { round } from '../../terminal/output.ts';
 import {
   type ExperimentOptions,

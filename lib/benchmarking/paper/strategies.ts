@@ -13,7 +13,7 @@
  */
 import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
-import { PARTITION_COUNT_MAX } from '../../sim/internal.ts';
+import { PARTITION_COUNT_MAX } from '../../simulator/internal.ts';
 
 const HASH_COUNT = 2 ** 32;
 

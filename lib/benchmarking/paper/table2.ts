@@ -13,8 +13,8 @@ import { clientAddress, type RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
 import { NO_RULE } from '../../core/base/quorum-size.ts';
-import type { ObservedEnvelope } from '../../sim/internal.ts';
-import { clientGet, MessageKind } from '../../sim/internal.ts';
+import type { ObservedEnvelope } from '../../simulator/internal.ts';
+import { clientGet, MessageKind } from '../../simulator/internal.ts';
 import type { Series } from '../charts/line-chart.ts';
 import type { ExperimentOptions, ExperimentReport } from './experiment.ts';
 import {

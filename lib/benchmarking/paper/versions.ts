@@ -8,7 +8,7 @@
 import { bucketPrefix, type RecordKey, recordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
-import { decodeVersionSet, partitionOf, siblingCount, vectorOf } from '../../sim/internal.ts';
+import { decodeVersionSet, partitionOf, siblingCount, vectorOf } from '../../simulator/internal.ts';
 import { type ExperimentOptions, type ExperimentReport, failedChecks } from './experiment.ts';
 import { SimulatedLoad } from './measure/simulated-load.ts';
 import { drawDelayMs } from './measure/slow-links.ts';

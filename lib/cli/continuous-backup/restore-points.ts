@@ -2,7 +2,7 @@
  * The restore points of a continuous backup (`ringlet backup --follow --keep`). A restore point is a
  * snapshot of the backup in a directory that is named after its time. It is saved and verified in
  * the background while the follower keeps running. Backup retention then deletes all but the `keep`
- * most recent ones (`workers/backup/writer/backup-retention.ts`).
+ * most recent ones (`workers/storage/backup/writer/backup-retention.ts`).
  *
  * Invariant: a restore point gets its timestamped name only after it was verified, and
  * older ones are deleted only after that.

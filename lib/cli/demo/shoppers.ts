@@ -6,7 +6,7 @@ import type { Codec } from '../../core/base/codec.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { Prng } from '../../core/base/prng.ts';
 import { isRingletError } from '../../core/errors.ts';
-import { runOperations } from '../../scenarios/runner.ts';
+import { runOperations } from '../../faults/runner.ts';
 import { Latencies } from '../../terminal/latencies.ts';
 import { CountedStore, type WorkloadStore } from './counted-store.ts';
 import { WriteLedger } from './write-ledger.ts';

@@ -3,7 +3,7 @@
  * and one wrapper takes these steps for a call:
  *
  * 1. It rejects the call if the memory budget is used up (`call-budget.ts`).
- * 2. It rejects a write that starts inside the callback of another change (`lib/client/bucket/nested-writes.ts`).
+ * 2. It rejects a write that starts inside the callback of another change (`lib/client/nested-writes.ts`).
  * 3. It calls the method, and records the call for `close({ drain: true })` (`tracked-calls.ts`).
  * 4. It delays the outcome if the event loop is due to run (`yielding-calls.ts`), and counts the call toward the budget.
  *

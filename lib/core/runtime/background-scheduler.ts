@@ -7,7 +7,7 @@
  * is *contended*. Work then runs in slices of about a millisecond, and each slice is followed by a
  * pause that keeps background work within its share of the thread. Admission control (Dynamo §6.5)
  * sets that share for steps. It does not throttle flushes, because the rate of writes paces those.
- * A store that is opening or closing has no node, and yields by itself (`workers/wal/disk-steps.ts`).
+ * A store that is opening or closing has no node, and yields by itself (`workers/storage/wal/disk-steps.ts`).
  *
  * Invariants:
  * 1. Background work takes at most {@link SHARE_MAX} of a contended thread. Only overdue flushes are

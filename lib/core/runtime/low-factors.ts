@@ -1,7 +1,7 @@
 /**
  * The buckets that are known to have had records with a lower replication factor than the cluster's. Each node
  * finds its own (`actors/replica/low-factor-search.ts`), and the host passes them on to all clients, which then
- * check their reads of those buckets (`lib/client/bucket/replication-check.ts`).
+ * check their reads of those buckets (`lib/buckets/replication-check.ts`).
  *
  * An entry is never withdrawn, so it does not prove that such records still exist.
  */

@@ -1,6 +1,6 @@
 /**
  * A simple in-memory buffer of records by keyspace and key. The in-memory store consists of two of
- * them. The SQLite store has its own allocation-free write buffer in `workers/wal/`, which is
+ * them. The SQLite store has its own allocation-free write buffer in `workers/storage/wal/`, which is
  * tested against this one.
  *
  * Invariant: every keyspace in the buffer has at least one key.

@@ -7,8 +7,8 @@
 import fs from 'node:fs';
 import { acceptStopRequests, isHostProcess, isServed } from '../../../workers/internal.ts';
 import { asSentence, quote } from '../../core/errors.ts';
+import { FaultTimeline } from '../../faults/fault-timeline.ts';
 import type { Cluster } from '../../index.ts';
-import { FaultTimeline } from '../../scenarios/fault-timeline.ts';
 import {
   continueWithoutStdout,
   ExitStatus,

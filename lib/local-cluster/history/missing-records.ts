@@ -1,6 +1,6 @@
 /** Says what the history of a key lacks, so that a reader knows what the conclusions cannot show. */
 import { type KeyHistory, labelOf, RECENT_COUNT_MAX } from '../../cluster/internal.ts';
-import type { TimedEvent } from '../../sim/internal.ts';
+import type { TimedEvent } from '../../simulator/internal.ts';
 
 /** A log that drops a request may drop others for the rest of that second. */
 const GAP_MS_MAX = 1000;

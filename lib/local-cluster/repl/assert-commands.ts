@@ -8,7 +8,7 @@ import { shorten, show } from '../../core/base/check.ts';
 import { shortList } from '../../core/base/short-list.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { type ErrorCode, isRingletError, messageOf, problemOf } from '../../core/errors.ts';
-import { topologyOf } from '../../scenarios/topology.ts';
+import { topologyOf } from '../../faults/topology.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { plural } from '../../terminal/output.ts';
 import { shownLine } from '../../terminal/shell-arguments.ts';

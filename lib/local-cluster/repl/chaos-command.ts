@@ -1,9 +1,9 @@
 /** The REPL's `chaos` command, which injects random faults for a while. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { applyFault } from '../../scenarios/apply-fault.ts';
-import { CHAOS_SECONDS, drawChaos, parseChaos } from '../../scenarios/chaos.ts';
-import { Player } from '../../scenarios/player.ts';
-import { topologyOf } from '../../scenarios/topology.ts';
+import { applyFault } from '../../faults/apply-fault.ts';
+import { CHAOS_SECONDS, drawChaos, parseChaos } from '../../faults/chaos.ts';
+import { Player } from '../../faults/player.ts';
+import { topologyOf } from '../../faults/topology.ts';
 import type { ReplCommand, ReplTarget, Screen } from './command.ts';
 
 /** The live view shows this many of the latest events. */

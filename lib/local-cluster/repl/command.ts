@@ -7,6 +7,7 @@ import type { FailedIndexReport, KeyReport } from '../../../workers/internal.ts'
 import type { Key } from '../../core/base/key.ts';
 import type { MemoryUse } from '../../core/base/memory-use.ts';
 import type { LatencyTable } from '../../core/config/zone-latency.ts';
+import type { FaultTarget } from '../../faults/apply-fault.ts';
 import type {
   ClusterConfig,
   ClusterEvents,
@@ -21,7 +22,6 @@ import type {
   VerifyReport,
 } from '../../index.ts';
 import type { QueueSource } from '../../jobs/find-queues.ts';
-import type { FaultTarget } from '../../scenarios/apply-fault.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Explanation } from '../history/explanation.ts';
 

@@ -1,10 +1,10 @@
 /** The REPL commands that print the event log: `events`, and `corrupt` for the repair that it causes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
-import { applyFault } from '../../scenarios/apply-fault.ts';
-import { FaultTimeline } from '../../scenarios/fault-timeline.ts';
-import { topologyOf } from '../../scenarios/topology.ts';
-import type { LoggedEvent, TimedEvent } from '../../sim/internal.ts';
+import { applyFault } from '../../faults/apply-fault.ts';
+import { FaultTimeline } from '../../faults/fault-timeline.ts';
+import { topologyOf } from '../../faults/topology.ts';
+import type { LoggedEvent, TimedEvent } from '../../simulator/internal.ts';
 import { clockTimeOf } from '../history/explanation.ts';
 import { describeEvent, describeEvents } from '../web-ui/event-text.ts';
 import { listZones } from '../web-ui/topology.ts';

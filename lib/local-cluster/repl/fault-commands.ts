@@ -4,9 +4,9 @@
  */
 
 import { shortList } from '../../core/base/short-list.ts';
-import { applyFault } from '../../scenarios/apply-fault.ts';
-import { parseDiskDelay, parseFault, parseSkew } from '../../scenarios/parse-fault.ts';
-import { splitNames, topologyOf } from '../../scenarios/topology.ts';
+import { applyFault } from '../../faults/apply-fault.ts';
+import { parseDiskDelay, parseFault, parseSkew } from '../../faults/parse-fault.ts';
+import { splitNames, topologyOf } from '../../faults/topology.ts';
 import {
   type CommandOutput,
   done,

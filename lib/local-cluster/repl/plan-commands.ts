@@ -4,8 +4,8 @@
  */
 
 import { LIST_LENGTH_MAX, shortList } from '../../core/base/short-list.ts';
+import { placedNodesOf, splitNames, Topology } from '../../faults/topology.ts';
 import type { JoinOptions, RingPlan, RingPreview, RingTransition } from '../../index.ts';
-import { placedNodesOf, splitNames, Topology } from '../../scenarios/topology.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
 import { parseSettings, parseValue } from '../../terminal/settings.ts';

@@ -3,8 +3,8 @@
  * arguments and runs it. Reading from the terminal is left to `lib/local-cluster/repl/session.ts`.
  */
 import { isRingletError, messageOf } from '../../core/errors.ts';
+import { topologyOf } from '../../faults/topology.ts';
 import type { RingTransition } from '../../index.ts';
-import { topologyOf } from '../../scenarios/topology.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { argumentsOfLine } from '../../terminal/shell-arguments.ts';
 import { assertCommands } from './assert-commands.ts';

@@ -2,8 +2,8 @@
 import { setTimeout } from 'node:timers/promises';
 import { LIST_LENGTH_MAX, shortList } from '../../core/base/short-list.ts';
 import { zoneNameOf } from '../../core/config/zones.ts';
+import { topologyOf } from '../../faults/topology.ts';
 import type { ClusterRing, RingTransfer, RingTransition } from '../../index.ts';
-import { topologyOf } from '../../scenarios/topology.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural } from '../../terminal/output.ts';
 import {

@@ -5,8 +5,8 @@
 
 import { describeMemoryUse } from '../../core/base/memory-use.ts';
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
+import { topologyOf } from '../../faults/topology.ts';
 import type { RepairResult } from '../../index.ts';
-import { topologyOf } from '../../scenarios/topology.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
 import type { ReplCommand, ReplCommands, ReplTarget } from './command.ts';

@@ -2,10 +2,11 @@
  * Implements the `--page` option of several commands, which serves the web UI for their cluster on
  * localhost.
  */
+
+import type { ServedCluster } from '../../emulators/serve.ts';
 import type { Cluster } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Output } from '../../terminal/output.ts';
-import type { ServedCluster } from '../../testing/serve/serve.ts';
 import type { PageServer } from '../web-ui/server.ts';
 
 /** The options of a command that affect its web UI. */

@@ -2,10 +2,11 @@
  * The DynamoDB and Redis servers of `ringlet start`, through which an application uses the cluster
  * while the user injects faults in the REPL.
  */
+
+import { DYNAMO_PORT, REDIS_PORT } from '../../emulators/ports.ts';
+import type { ServedCluster } from '../../emulators/serve.ts';
 import type { Cluster, ClusterOptions } from '../../index.ts';
 import type { Output } from '../../terminal/output.ts';
-import { DYNAMO_PORT, REDIS_PORT } from '../../testing/serve/ports.ts';
-import type { ServedCluster } from '../../testing/serve/serve.ts';
 
 /** The server options of `ringlet start`. A port is `true` if its option has no number. */
 export interface ServerArguments {
@@ -23,7 +24,7 @@ export async function serverOptionsOf(
   given: ServerArguments & Pick<ClusterOptions, 'durability'>,
 ): Promise<ClusterOptions> {
   if (!hasServers(given)) return {};
-  const { KEY_BYTES_MAX } = await import('../../testing/serve/own-cluster.ts');
+  const { KEY_BYTES_MAX } = await import('../../emulators/own-cluster.ts');
   return { limits: { keyBytesMax: KEY_BYTES_MAX }, durability: given.durability ?? 'full' };
 }
 
@@ -39,7 +40,7 @@ export async function openServers(
   output: Output,
 ): Promise<ServedCluster | null> {
   if (!hasServers(given)) return null;
-  const { listen, remarkOnQuorums } = await import('../../testing/listen.ts');
+  const { listen, remarkOnQuorums } = await import('../../emulators/listen.ts');
   const port = given.port === true ? DYNAMO_PORT : (given.port ?? 0);
   const redisPort = given.redisPort === true ? REDIS_PORT : (given.redisPort ?? 0);
   const server = await listen(cluster, { port, redisPort, host: given.host }, null, 'own');

@@ -7,10 +7,10 @@
 
 import { InputError } from '../../core/base/input-error.ts';
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
-import { applyFault, type FaultTarget, groupsThatIsolate } from '../../scenarios/apply-fault.ts';
-import type { Fault } from '../../scenarios/fault.ts';
-import type { Names } from '../../scenarios/topology.ts';
-import type { LoggedEvent } from '../../sim/internal.ts';
+import { applyFault, type FaultTarget, groupsThatIsolate } from '../../faults/apply-fault.ts';
+import type { Fault } from '../../faults/fault.ts';
+import type { Names } from '../../faults/topology.ts';
+import type { LoggedEvent } from '../../simulator/internal.ts';
 import type { LinkSettings } from '../../simulator.ts';
 import { quoted } from './code-text.ts';
 

@@ -9,7 +9,7 @@
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
 import type { Clocks } from '../../core/base/time.ts';
 import { messageOf } from '../../core/errors.ts';
-import type { LoggedEvent } from '../../sim/internal.ts';
+import type { LoggedEvent } from '../../simulator/internal.ts';
 import type { ClusterEvents } from '../../simulator.ts';
 import { describeEvents, isRepeatOf } from './event-text.ts';
 import type { Zone } from './topology.ts';

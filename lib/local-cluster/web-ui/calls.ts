@@ -5,7 +5,7 @@
 
 import type { Clocks } from '../../core/base/time.ts';
 import { RingletError } from '../../core/errors.ts';
-import type { InspectedKey, LoggedEvent, NameOf } from '../../sim/internal.ts';
+import type { InspectedKey, LoggedEvent, NameOf } from '../../simulator/internal.ts';
 import type { Explanation } from '../history/explanation.ts';
 import { type Action, type ActionTarget, isAction, isEffectOf, runAction } from './actions.ts';
 import {

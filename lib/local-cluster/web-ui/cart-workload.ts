@@ -4,7 +4,7 @@
  */
 import { Prng } from '../../core/base/prng.ts';
 import type { Timing } from '../../core/base/time.ts';
-import { runOperations } from '../../scenarios/runner.ts';
+import { runOperations } from '../../faults/runner.ts';
 import type { Bucket } from '../../simulator.ts';
 
 const CUSTOMER_COUNT = 12;

@@ -7,7 +7,7 @@ import { describeMemoryUse, type MemoryUse } from '../../core/base/memory-use.ts
 import type { Clocks } from '../../core/base/time.ts';
 import { clusterQuorums, currentQuorums } from '../../core/config/replication.ts';
 import { latencyBetween } from '../../core/config/zone-latency.ts';
-import { groupsOf } from '../../scenarios/apply-fault.ts';
+import { groupsOf } from '../../faults/apply-fault.ts';
 import type {
   ClusterConfig,
   ClusterEvents,

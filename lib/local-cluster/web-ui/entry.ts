@@ -1,7 +1,7 @@
 /** The `ringlet/page` entry point, which serves a web UI for a running cluster on localhost. */
 import { checkInteger, invalidOption, readOptions } from '../../core/base/check.ts';
+import type { ServedCluster } from '../../emulators/serve.ts';
 import type { Cluster } from '../../index.ts';
-import type { ServedCluster } from '../../testing/serve/serve.ts';
 import { PageServer } from './server.ts';
 
 /** Options for {@link openPage}. */

@@ -1,7 +1,7 @@
 /** The text with which the event log describes a cluster event or a fault. */
 
 import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
-import type { LoggedEvent } from '../../sim/internal.ts';
+import type { LoggedEvent } from '../../simulator/internal.ts';
 import type { LinkSettings } from '../../simulator.ts';
 import { nameNodes, nameSides, type Zone } from './topology.ts';
 

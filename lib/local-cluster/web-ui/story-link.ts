@@ -1,7 +1,7 @@
 /** Builds the URL at which `ringlet page` shows the story of a failure. */
 import { deflateRawSync } from 'node:zlib';
-import type { FailurePage } from '../../sim/internal.ts';
-import { PAGE_PORT } from '../../testing/serve/ports.ts';
+import { PAGE_PORT } from '../../emulators/ports.ts';
+import type { FailurePage } from '../../simulator/internal.ts';
 
 /** A browser cannot run a user's module, so this link contains the story itself. */
 export function failureLink(page: FailurePage): string {

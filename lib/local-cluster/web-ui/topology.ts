@@ -3,7 +3,7 @@
 import { shortList } from '../../core/base/short-list.ts';
 import { nodesAt } from '../../core/config/location.ts';
 import { zonesOf } from '../../core/config/zones.ts';
-import { groupsOf } from '../../scenarios/apply-fault.ts';
+import { groupsOf } from '../../faults/apply-fault.ts';
 import type { ClusterRingMember, NetworkFault } from '../../simulator.ts';
 
 export interface Zone {

@@ -1,7 +1,7 @@
 /** The messages between a test process and the worker thread that runs its test server. */
 import type { MessagePort } from 'node:worker_threads';
 import type { ErrorCode } from '../../core/errors.ts';
-import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
+import type { FaultOptions, FaultsMet } from '../../emulators/fault-options.ts';
 import type { LoadedRunConfig } from '../try/trial/run-config.ts';
 
 export interface TestThreadData {

@@ -10,7 +10,7 @@ import {
   openOwnCluster,
   openServed,
   type ServedCluster,
-} from '../serve/own-cluster.ts';
+} from '../../emulators/own-cluster.ts';
 import { EMPTY_REPORT, writeReport } from '../try/trial/server-reports.ts';
 import { Trial } from '../try/trial/trial.ts';
 import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './test-calls.ts';

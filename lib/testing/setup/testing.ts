@@ -11,7 +11,7 @@
 import { testRuns } from './test-server.ts';
 import type { Runner, Vitest } from './vitest.ts';
 
-export type { FaultName, FaultOptions } from '../serve/fault-options.ts';
+export type { FaultName, FaultOptions } from '../../emulators/fault-options.ts';
 export { server } from './test-server.ts';
 
 if (process.env.VITEST !== undefined) {

@@ -13,7 +13,7 @@
  * 2. Unless the requests explain it, a cause has made a test fail in isolation. That test has failed
  *    in {@link RUN_COUNT} runs with the fault, and passed in as many without it.
  */
-import type { FaultName } from '../serve/fault-options.ts';
+import type { FaultName } from '../../emulators/fault-options.ts';
 import { recordedNamesOf, WHOLE_RUN } from './test-names.ts';
 import { keyOf, type Suspect, type TestSuspect } from './trial/suspects.ts';
 import type { RecordedRequest } from './trial/trial.ts';

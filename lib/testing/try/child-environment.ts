@@ -7,8 +7,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { quoteNodeOption } from '../../../workers/system/node-options.ts';
-import { readEnvFiles } from '../serve/endpoint-variables.ts';
-import { clearMarker, redirectClients, TRY_MARK } from '../serve/test-environment.ts';
+import { readEnvFiles } from '../../emulators/endpoint-variables.ts';
+import { clearMarker, redirectClients, TRY_MARK } from '../../emulators/test-environment.ts';
 import { quoteForSh } from './command-line.ts';
 
 type Environment = NodeJS.ProcessEnv;

@@ -1,7 +1,7 @@
 /** Checks that the run without faults can be compared with later runs, and explains it if not. */
 
+import { DYNAMO_PORT } from '../../emulators/ports.ts';
 import { InputError } from '../../terminal/exit.ts';
-import { DYNAMO_PORT } from '../serve/ports.ts';
 import { reportsPasses } from './failed-tests.ts';
 import { NAMED_COUNT_MAX } from './reports/console.ts';
 import { oneLine } from './reports/text.ts';

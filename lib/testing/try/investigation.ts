@@ -1,12 +1,12 @@
 /** Runs all plans and checks on a test suite, and decides whether anything meaningful was tested. */
 import { isMostlyBroken } from './broken-tests.ts';
 import { type Finding, mergeFindings } from './findings/finding.ts';
-import { splitPlace } from './findings/source-code.ts';
 import { checkFirstRun } from './first-run.ts';
 import { type PlanResult, PlanRunner } from './plan-runner.ts';
 import { checkNames, narrow, type Plan } from './plans.ts';
 import type { Progress } from './reports/progress.ts';
 import type { Run } from './run.ts';
+import { splitPlace } from './source-code.ts';
 import type { SuiteOptions } from './suite-runner.ts';
 
 export interface Investigation {

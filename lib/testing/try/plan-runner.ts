@@ -3,7 +3,7 @@
  * requests. Each plan (a set of faults that are injected together) then gets as many runs as
  * `cause-search.ts` needs.
  */
-import type { FaultName, FaultsMet } from '../serve/fault-options.ts';
+import type { FaultName, FaultsMet } from '../../emulators/fault-options.ts';
 import { brokenTestsOf } from './broken-tests.ts';
 import { CauseSearch, type Round, RUN_COUNT } from './cause-search.ts';
 import type { Finding } from './findings/finding.ts';

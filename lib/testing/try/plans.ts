@@ -3,7 +3,7 @@
  * run of the tests. Faults that do not interfere with each other share a plan.
  */
 import { Prng } from '../../core/base/prng.ts';
-import type { FaultName, FaultOptions } from '../serve/fault-options.ts';
+import type { FaultName, FaultOptions } from '../../emulators/fault-options.ts';
 
 /** A fault as it is named on the command line, with the server options that inject it. */
 export interface FaultKind {

@@ -1,6 +1,7 @@
 /** The supply of in-memory clusters for the runs of `ringlet try`. */
+
+import { openOwnCluster } from '../../emulators/own-cluster.ts';
 import type { Cluster } from '../../index.ts';
-import { openOwnCluster } from '../serve/own-cluster.ts';
 
 /**
  * Provides a fresh cluster for each run of the test command. The next run's cluster is opened in

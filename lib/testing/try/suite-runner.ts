@@ -3,9 +3,9 @@
  * the application sends its requests, and later runs use that knowledge.
  */
 import path from 'node:path';
+import type { FaultName } from '../../emulators/fault-options.ts';
+import { DYNAMO_PORT } from '../../emulators/ports.ts';
 import { InputError } from '../../terminal/exit.ts';
-import type { FaultName } from '../serve/fault-options.ts';
-import { DYNAMO_PORT } from '../serve/ports.ts';
 import type { Round } from './cause-search.ts';
 import { defaultFaults, type Plan } from './plans.ts';
 import { type Run, type RunOptions, type RunPlan, runPlan } from './run.ts';

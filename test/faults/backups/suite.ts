@@ -10,7 +10,7 @@ import { backup } from '../../../lib/cli/backup.ts';
 import { exportDirectory } from '../../../lib/cli/export.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
-import { Follower } from '../../../workers/backup/follow/follower.ts';
+import { Follower } from '../../../workers/storage/backup/follow/follower.ts';
 import type { Suite } from '../supervisor/suite.ts';
 import { auditAccounts } from './bank.ts';
 

@@ -1,7 +1,7 @@
 /** Replaces, truncates or deletes entire files of some nodes, as a careless restore or cleanup would. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
 import type { InjectorOptions } from './injector.ts';
 import { StoreLayout } from './store-layout.ts';
 

@@ -3,15 +3,15 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { INDEXED_END, INTENT_PREFIX, type RecordKey } from '../../../lib/core/base/address.ts';
 import { partitionOfKeyspace, spaceOf } from '../../../lib/core/store/keyspace-id.ts';
-import { ifExists } from '../../../workers/system/lost-files.ts';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
 import {
   commitNumberAt,
   lengthAt,
   ROW_HEAD_BYTES,
   readRecords,
   SALT,
-} from '../../../workers/wal/log-file.ts';
+} from '../../../workers/storage/wal/log-file.ts';
+import { ifExists } from '../../../workers/system/lost-files.ts';
 import { replicasIn, tables } from '../../helpers/store/table-layout.ts';
 import { SqlitePages } from './sqlite-pages.ts';
 

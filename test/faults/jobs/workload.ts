@@ -5,7 +5,7 @@
 
 import { setTimeout } from 'node:timers/promises';
 import { importJobs, importPackage } from '../../../bench/harness/package.ts';
-import type { AddOptions, RunningJob } from '../../../lib/embedding/adapters/jobs.ts';
+import type { AddOptions, RunningJob } from '../../../lib/adapters/jobs.ts';
 import type { ClusterOptions } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { NetClock } from '../../helpers/runner/net-clock.ts';

@@ -11,8 +11,8 @@ import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb';
 import { Redis } from 'ioredis';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { Cluster, type ClusterMap } from '../../../lib/index.ts';
-import { serve } from '../../../lib/testing/serve/serve.ts';
 import { NetClock } from '../../helpers/runner/net-clock.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 

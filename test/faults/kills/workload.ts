@@ -7,8 +7,8 @@
 import { CreateTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DeleteCommand, DynamoDBDocumentClient, PutCommand } from '@aws-sdk/lib-dynamodb';
 import { Redis } from 'ioredis';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
-import { serve } from '../../../lib/testing/serve/serve.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
 import {

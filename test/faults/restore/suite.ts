@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster } from '../../../lib/index.ts';
-import { Follower } from '../../../workers/backup/follow/follower.ts';
+import { Follower } from '../../../workers/storage/backup/follow/follower.ts';
 import { beforeFileSteps, STEP_CALLS } from '../../helpers/restore/file-steps.ts';
 import { openVersioned, readVersion, writeVersion } from '../../helpers/restore/versioned-data.ts';
 import type { Suite } from '../supervisor/suite.ts';

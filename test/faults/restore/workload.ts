@@ -1,5 +1,5 @@
 /** Restores a backup, and stops before a given file operation to be killed. */
-import { restoreBackup } from '../../../workers/backup/restore/restore.ts';
+import { restoreBackup } from '../../../workers/storage/backup/restore/restore.ts';
 import { beforeFileSteps, STEP_CALLS } from '../../helpers/restore/file-steps.ts';
 import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
 

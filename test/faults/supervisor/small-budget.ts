@@ -3,7 +3,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
 import type { Child } from './child.ts';
 import type { Supervisor } from './supervisor.ts';
 

@@ -8,7 +8,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Prng } from '../../../lib/core/base/prng.ts';
-import { findOwner } from '../../../workers/directory/directory-lock.ts';
+import { findOwner } from '../../../workers/storage/directory/directory-lock.ts';
 import { WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
 import { NetClock } from '../../helpers/runner/net-clock.ts';
 import { AckLog, type Entry } from './ack-log.ts';

@@ -8,7 +8,7 @@
  * run.
  */
 import { Option } from 'commander';
-import type { FaultOptions } from '../../../lib/testing/serve/serve.ts';
+import type { FaultOptions } from '../../../lib/emulators/serve.ts';
 import { startDynalite, startOwnServer } from '../../helpers/table/table-servers.ts';
 import type { Scenario, Suite } from '../supervisor/suite.ts';
 import type { Supervisor } from '../supervisor/supervisor.ts';

@@ -7,7 +7,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
-import { openTable } from '../../../lib/embedding/dynamodb-maps/table-store.ts';
+import { openTable } from '../../../lib/dynamodb/maps/table-store.ts';
 import { registerQueueMap } from '../../../lib/maps/api/internal.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { ListWriter } from '../lists/list-writer.ts';

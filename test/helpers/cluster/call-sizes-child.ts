@@ -3,7 +3,7 @@
  * `--expose-gc`. Its arguments select the kinds, which are all of them by default.
  */
 import { setImmediate } from 'node:timers/promises';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { budgetOf } from '../../../lib/maps/api/internal.ts';
 import { queuedCallsOf } from './queued-calls.ts';

@@ -1,6 +1,6 @@
 /** Opens clusters on real threads, with access to the host and a log of all events. */
 
-import { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import { Bucket } from '../../../lib/buckets/bucket.ts';
 import { RunningCluster } from '../../../lib/cluster/cluster.ts';
 import type { ObservedVerdict } from '../../../lib/cluster/cluster-network.ts';
 import type { ClusterEvent } from '../../../lib/cluster/events.ts';

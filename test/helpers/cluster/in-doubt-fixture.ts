@@ -19,7 +19,7 @@ import type { SequencerEnvironment } from '../../../lib/maps/sequencer/sequencer
 import {
   SimulatedCluster,
   type SimulatedClusterOptions,
-} from '../../../lib/sim/simulated-cluster.ts';
+} from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import { listOf } from '../runner/list-of.ts';
 import { replaceSequencer } from './replace-sequencer.ts';
 

@@ -2,14 +2,15 @@
  * An open-loop workload on five simulated nodes that share a thread. It makes the requests of a map or
  * a bucket through the client's callbacks, which simulates much faster than the promises of the API.
  */
-import { countRequest } from '../../../lib/client/bucket/scan.ts';
+
 import type { RequestSettings } from '../../../lib/client/client.ts';
+import { countRequest } from '../../../lib/client/scans/scan.ts';
 import { bucketPrefix, keyAfter, mapPrefix, recordKey } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { encodeSequencedRecord } from '../../../lib/core/clock/sequenced-record.ts';
 import { NO_EXPIRY, vectorOf } from '../../../lib/core/clock/version-set.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
-import { World, type WorldOptions } from '../../../lib/sim/world/world.ts';
+import { World, type WorldOptions } from '../../../lib/simulator/model-host/world/world.ts';
 import { settingsOf } from './request-settings.ts';
 
 const defaultMix = { keyCount: 1000, scanPercent: 5, setPercent: 50 };

@@ -1,8 +1,9 @@
 /** One call of each kind that a client can queue. Each call has its own keys, and all options that take memory. */
-import { Counters } from '../../../lib/client/bucket/counters.ts';
+
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { SessionStore } from '../../../lib/adapters/session.ts';
+import { Counters } from '../../../lib/buckets/counters.ts';
 import { json } from '../../../lib/core/base/json.ts';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { SessionStore } from '../../../lib/embedding/adapters/session.ts';
 import type { Cluster } from '../../../lib/index.ts';
 
 const TIMEOUT_MS = 600_000;

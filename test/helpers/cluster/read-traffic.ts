@@ -6,7 +6,7 @@ import {
   MessageKind,
   type MessageKindName,
 } from '../../../lib/core/protocol/messages.ts';
-import type { ObservedEnvelope } from '../../../lib/sim/world/world.ts';
+import type { ObservedEnvelope } from '../../../lib/simulator/model-host/world/world.ts';
 
 const clientKinds = ['ClientGet', 'ClientScan', 'NodeRead'] as const;
 const peerKinds = ['ReplicaGet', 'ReplicaScan'] as const;

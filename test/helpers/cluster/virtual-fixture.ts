@@ -1,6 +1,6 @@
 /** A simulated cluster on a virtual clock, with a log of its messages and access to its stores. */
 
-import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import type { Bucket } from '../../../lib/buckets/bucket.ts';
 import { type ActorAddress, bucketPrefix, recordKey } from '../../../lib/core/base/address.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import {
@@ -13,8 +13,8 @@ import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
 import { MessageKind, type MessageKindName } from '../../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
-import type { ObservedEnvelope, World } from '../../../lib/sim/world/world.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
+import type { ObservedEnvelope, World } from '../../../lib/simulator/model-host/world/world.ts';
 
 /** The bucket that all tests use. */
 const BUCKET = 'b';

@@ -1,5 +1,5 @@
 /** Creates a mock cluster that only appends each injected fault to `log`. */
-import type { FaultTarget } from '../../../lib/scenarios/apply-fault.ts';
+import type { FaultTarget } from '../../../lib/faults/apply-fault.ts';
 
 export function faultTarget(log: string[], nodeIds = ['a', 'b', 'c', 'd', 'e']) {
   const note = (text: string) => async () => {

@@ -1,8 +1,8 @@
 /**
  * Overwrites a key's current siblings with a self-verifying value, and records the write in a log.
  */
-import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
-import type { PutOptions } from '../../../lib/client/bucket/options.ts';
+import type { Bucket } from '../../../lib/buckets/bucket.ts';
+import type { PutOptions } from '../../../lib/buckets/options.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { markedValue, type WriteId, writeOf } from './marked-values.ts';
 import type { WriteLog } from './write-log.ts';

@@ -6,7 +6,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { Durability } from '../../../lib/core/config/durability.ts';
-import { openNodeStore } from '../../../workers/store/open-store.ts';
+import { openNodeStore } from '../../../workers/storage/store/open-store.ts';
 import { spaceOf, storeOptions } from '../store/store-fixture.ts';
 import { crashLimits, storeNames, turnAt } from './store-crash-turns.ts';
 

@@ -3,9 +3,9 @@
  * data directory. It prints a line for each acknowledged write.
  */
 import fs from 'node:fs';
+import { DynamoService } from '../../../lib/emulators/dynamo/service.ts';
+import { noFaults } from '../../../lib/emulators/faults.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
-import { noFaults } from '../../../lib/testing/serve/faults.ts';
 import { crashedTable, itemCount } from './crashed-table.ts';
 
 const [dataDir] = process.argv.slice(2) as [string];

@@ -10,16 +10,20 @@ import { promisify } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { gzip } from 'node:zlib';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
-import { BackgroundFsync } from '../../../workers/store/background-fsync.ts';
-import { ReplacementFile } from '../../../workers/store/replacement-file.ts';
+import { BackgroundFsync } from '../../../workers/storage/store/background-fsync.ts';
+import { ReplacementFile } from '../../../workers/storage/store/replacement-file.ts';
+import { Disk } from '../../../workers/storage/wal/disk.ts';
+import {
+  readSteps,
+  runInBackground,
+  truncateSteps,
+} from '../../../workers/storage/wal/disk-steps.ts';
+import { FileSyncer } from '../../../workers/storage/wal/file-syncer.ts';
+import { protectLocks } from '../../../workers/storage/wal/late-close.ts';
 import { publishInBackground } from '../../../workers/system/background-publish.ts';
 import { setDeadline } from '../../../workers/system/host-time.ts';
 import { ioThreads } from '../../../workers/system/io-threads.ts';
 import { threadPool } from '../../../workers/system/thread-pool.ts';
-import { Disk } from '../../../workers/wal/disk.ts';
-import { readSteps, runInBackground, truncateSteps } from '../../../workers/wal/disk-steps.ts';
-import { FileSyncer } from '../../../workers/wal/file-syncer.ts';
-import { protectLocks } from '../../../workers/wal/late-close.ts';
 import { askUntil } from '../runner/ask-until.ts';
 import { IoFaults } from './io-faults.ts';
 

@@ -7,8 +7,8 @@ import type { PartitionId } from '../../../lib/core/base/address.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import { HighWaterMarkFile } from '../../../workers/storage/store/high-water-mark.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/storage/store/open-store.ts';
 import { listOf } from '../runner/list-of.ts';
 import {
   bytesOf,

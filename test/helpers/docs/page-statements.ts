@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import ts from 'typescript';
-import * as jobs from '../../../lib/embedding/adapters/jobs.ts';
-import * as keyv from '../../../lib/embedding/adapters/keyv.ts';
-import * as level from '../../../lib/embedding/adapters/level.ts';
-import * as session from '../../../lib/embedding/adapters/session.ts';
-import * as structured from '../../../lib/embedding/adapters/structured.ts';
+import * as jobs from '../../../lib/adapters/jobs.ts';
+import * as keyv from '../../../lib/adapters/keyv.ts';
+import * as level from '../../../lib/adapters/level.ts';
+import * as session from '../../../lib/adapters/session.ts';
+import * as structured from '../../../lib/adapters/structured.ts';
 import * as ringlet from '../../../lib/index.ts';
 import { readText } from '../project/project-files.ts';
 import { codeBlocks } from './markdown.ts';

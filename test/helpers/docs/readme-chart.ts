@@ -5,7 +5,7 @@ import { execSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { drawChart } from '../../../lib/benchmarking/charts/line-chart.ts';
-import { timelineChartOf } from '../../../lib/benchmarking/engine/report/timeline/chart.ts';
+import { timelineChartOf } from '../../../lib/benchmarking/report/timeline/chart.ts';
 import { projectFolder, readText } from '../project/project-files.ts';
 
 const [, flags] = /^npx ringlet (bench --simulated[^`]+) --out /m.exec(readText('README.md'))!;

@@ -12,7 +12,7 @@ import { setTimeout } from 'node:timers/promises';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
-import { markPathIn, storePathIn } from '../../../workers/directory/directory-names.ts';
+import { markPathIn, storePathIn } from '../../../workers/storage/directory/directory-names.ts';
 import { openThreads, type ThreadCluster } from '../cluster/cluster-threads.ts';
 import {
   CrashedCluster,

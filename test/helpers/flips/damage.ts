@@ -4,8 +4,8 @@
  */
 import fs from 'node:fs';
 import type { Prng } from '../../../lib/core/base/prng.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-file.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
 
 /** The files of one store. */
 export interface StoreFiles {

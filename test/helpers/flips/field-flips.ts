@@ -9,9 +9,9 @@ import type { Prng } from '../../../lib/core/base/prng.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { CORRUPT, type PartitionKey } from '../../../lib/core/store/partition-store.ts';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
-import { blocksSuffix } from '../../../workers/wal/file-names.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-file.ts';
+import { blocksSuffix } from '../../../workers/storage/wal/file-names.ts';
 import {
   bytesOf,
   copyStoreFiles,

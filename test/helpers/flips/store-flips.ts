@@ -14,7 +14,7 @@ import { isRingletError } from '../../../lib/core/errors.ts';
 import { coversKey, filledMarkOf, readGaps } from '../../../lib/core/store/gaps.ts';
 import { type SpaceName, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import type { PartitionStore, StoreEntry } from '../../../lib/core/store/partition-store.ts';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/storage/store/open-store.ts';
 import { crashLimits, type TurnPut, turnAt } from '../crash/store-crash-turns.ts';
 import { copyStoreFiles, spaceOf, storeOptions } from '../store/store-fixture.ts';
 import { type DamageKind, damage, filesOf } from './damage.ts';

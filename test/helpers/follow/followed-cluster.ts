@@ -5,7 +5,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
-import { Follower, type FollowerEvent } from '../../../workers/backup/follow/follower.ts';
+import { Follower, type FollowerEvent } from '../../../workers/storage/backup/follow/follower.ts';
 import { neverIdle } from '../store/never-idle.ts';
 import { quickFolder } from '../store/quick-folder.ts';
 

@@ -1,5 +1,5 @@
 /** A job queue on a real cluster, for tests of the web UI and the REPL. */
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import type { Cluster } from '../../../lib/index.ts';
 import { askUntil } from '../runner/ask-until.ts';
 

@@ -8,13 +8,13 @@
  * have leases. A job that the crash has left on one node can be lost, and is then deleted.
  */
 
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { describeKey } from '../../../lib/core/protocol/describe.ts';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { storedKeys } from '../../../lib/sim/world/stored-keys.ts';
-import type { World } from '../../../lib/sim/world/world.ts';
+import { storedKeys } from '../../../lib/simulator/model-host/world/stored-keys.ts';
+import type { World } from '../../../lib/simulator/model-host/world/world.ts';
 import { type SimulatedCluster, type SimulateReport, simulate } from '../../../lib/simulator.ts';
 import { replaceSequencer } from '../cluster/replace-sequencer.ts';
 import { listed, range, SimulatedProcess } from './simulated-process.ts';

@@ -16,13 +16,9 @@
  * can. Its record is then deleted.
  */
 
+import { JobQueue, type JobQueueOptions, type RunningJob } from '../../../lib/adapters/jobs.ts';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
-import {
-  JobQueue,
-  type JobQueueOptions,
-  type RunningJob,
-} from '../../../lib/embedding/adapters/jobs.ts';
 import { isLimiter, type LeaseOrLimiter } from '../../../lib/jobs/leases-and-limiters.ts';
 import { type SimulatedCluster, type SimulateReport, simulate } from '../../../lib/simulator.ts';
 import { listed, range, SimulatedProcess } from './simulated-process.ts';

@@ -4,14 +4,14 @@
  * the encoding that real processes use.
  */
 
-import type { HostTime } from '../../../lib/core/base/time.ts';
-import { RingletError } from '../../../lib/core/errors.ts';
 import {
   JobQueue,
   type JobQueueOptions,
   type RunningJob,
   type WorkOptions,
-} from '../../../lib/embedding/adapters/jobs.ts';
+} from '../../../lib/adapters/jobs.ts';
+import type { HostTime } from '../../../lib/core/base/time.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { environmentOfMap } from '../../../lib/maps/api/public/cluster-map.ts';
 import { MapAccess } from '../../../lib/maps/api/transactions/map-access.ts';
 import type { ItemLocation } from '../../../lib/maps/contract/format/item.ts';

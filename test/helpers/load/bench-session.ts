@@ -1,10 +1,10 @@
 /** Plans and sessions of the benchmark engine, on stores with a known behavior. */
-import type { BenchArguments } from '../../../lib/benchmarking/engine/options/arguments.ts';
-import { createPlan } from '../../../lib/benchmarking/engine/plan/plan.ts';
-import { Session } from '../../../lib/benchmarking/engine/run/session.ts';
-import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
-import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
-import { loadWorkloadModules } from '../../../lib/benchmarking/engine/workloads/module/load.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/options/arguments.ts';
+import { createPlan } from '../../../lib/benchmarking/plan/plan.ts';
+import { Session } from '../../../lib/benchmarking/run/session.ts';
+import type { BenchStore } from '../../../lib/benchmarking/targets/store.ts';
+import { phaseJudge } from '../../../lib/benchmarking/verdicts/judge-phase.ts';
+import { loadWorkloadModules } from '../../../lib/benchmarking/workloads/module/load.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 export function planOf(given: Partial<BenchArguments>) {

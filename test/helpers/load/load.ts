@@ -4,7 +4,7 @@
  */
 import os from 'node:os';
 import { setTimeout } from 'node:timers/promises';
-import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import type { Bucket } from '../../../lib/buckets/bucket.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 

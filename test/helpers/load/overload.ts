@@ -6,7 +6,7 @@
 import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import type { Bucket } from '../../../lib/buckets/bucket.ts';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import type { NodeStats } from '../../../workers/transport/thread-messages.ts';
 import { openThreads, type ThreadCluster } from '../cluster/cluster-threads.ts';

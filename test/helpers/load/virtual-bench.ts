@@ -1,6 +1,6 @@
 /** Runs the benchmark engine in virtual time, and provides a queue whose behavior is known. */
 import { setImmediate } from 'node:timers/promises';
-import { exactClock, timerClock } from '../../../lib/benchmarking/engine/run/pacing.ts';
+import { exactClock, timerClock } from '../../../lib/benchmarking/run/pacing.ts';
 
 /** Waits on the engine's clock, which is virtual within {@link inVirtualTime}. */
 export function delay(durationMs: number): Promise<void> {

@@ -10,8 +10,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { brotliCompressSync } from 'node:zlib';
-import type { RingletStore } from '../../../lib/embedding/adapters/keyv.ts';
-import type { RingletLevel } from '../../../lib/embedding/adapters/level.ts';
+import type { RingletStore } from '../../../lib/adapters/keyv.ts';
+import type { RingletLevel } from '../../../lib/adapters/level.ts';
 import { unpackArchive } from '../store/store-archive.ts';
 
 const ARCHIVE = 'adapter-buckets-0.11.0';

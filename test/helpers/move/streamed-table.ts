@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { Item } from '../../../lib/embedding/move/items.ts';
+import type { Item } from '../../../lib/dynamodb/move/items.ts';
 
 const PAGE_COUNT = 7;
 const RECORD_COUNT = 40;

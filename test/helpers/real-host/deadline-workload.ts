@@ -3,14 +3,15 @@
  * kinds of calls, and the host freezes among them for longer than any timeout. Once it has resumed, no write whose
  * error was definite may be stored.
  */
-import { Counters } from '../../../lib/client/bucket/counters.ts';
+
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { Counters } from '../../../lib/buckets/counters.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
-import type { VirtualPort } from '../../../lib/virtual-host/virtual-links.ts';
-import { VirtualProcess } from '../../../lib/virtual-host/virtual-process.ts';
+import type { VirtualPort } from '../../../lib/simulator/real-host/virtual-links.ts';
+import { VirtualProcess } from '../../../lib/simulator/real-host/virtual-process.ts';
 import { RemoteClient } from '../../../workers/transport/remote-client.ts';
 import type { Application, HostDeployment } from './host-deployment.ts';
 import { sleepIn } from './host-process.ts';

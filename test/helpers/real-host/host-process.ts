@@ -1,8 +1,8 @@
 /** A cluster object or a thread's client in a virtual process. It is what the workloads call a process. */
 import type { RingletError } from '../../../lib/core/errors.ts';
 import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
-import type { VirtualLoop } from '../../../lib/virtual-host/virtual-loop.ts';
-import type { VirtualProcess } from '../../../lib/virtual-host/virtual-process.ts';
+import type { VirtualLoop } from '../../../lib/simulator/real-host/virtual-loop.ts';
+import type { VirtualProcess } from '../../../lib/simulator/real-host/virtual-process.ts';
 import { BulkProcess, type Outcome } from '../../simulator/bulk/bulk-process.ts';
 
 interface HostProcessOptions {

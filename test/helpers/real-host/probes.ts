@@ -1,6 +1,6 @@
 /** Runs a probe of Node.js in real time and on a virtual machine, so that a test can compare the outcomes. */
-import { ApplicationIo } from '../../../lib/benchmarking/engine/workloads/simulation/network/application-io.ts';
-import { VirtualMachine } from '../../../lib/virtual-host/virtual-machine.ts';
+import { ApplicationIo } from '../../../lib/benchmarking/workloads/simulation/network/application-io.ts';
+import { VirtualMachine } from '../../../lib/simulator/real-host/virtual-machine.ts';
 
 /** Returns the result of `work`, or the name and the code of its error. */
 export async function outcomeOf(work: () => unknown): Promise<unknown> {

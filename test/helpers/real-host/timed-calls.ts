@@ -1,7 +1,7 @@
 /** One call of each kind that a thread or process can make, with the number of timeouts that it may take. */
 
-import type { Counters } from '../../../lib/client/bucket/counters.ts';
-import type { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import type { JobQueue } from '../../../lib/adapters/jobs.ts';
+import type { Counters } from '../../../lib/buckets/counters.ts';
 import type { Bucket, Cluster, ClusterMap } from '../../../lib/index.ts';
 import { setTimeout } from '../../../workers/system/host-time.ts';
 

@@ -2,7 +2,7 @@
  * Simulator runs whose fingerprints must be identical in a browser and in Node.js. This file
  * imports only the simulator's entry point.
  */
-import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
+import { drawPlan } from '../../../lib/simulator/model-host/plan/draw-plan.ts';
 import { SimulatedCluster, simulate, string } from '../../../lib/simulator.ts';
 import { runSeed } from '../../simulator/swarm/run-seed.ts';
 

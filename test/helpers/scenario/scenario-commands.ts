@@ -7,7 +7,7 @@ import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { suggestion } from '../../../lib/core/base/suggestion.ts';
 import { defaultBackground } from '../../../lib/core/config/background.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
-import { createTraceFilter } from '../../../lib/sim/world/trace.ts';
+import { createTraceFilter } from '../../../lib/simulator/model-host/world/trace.ts';
 import type { RequestWords, Scenario } from './scenario.ts';
 import { assertionCommands } from './scenario-assertions.ts';
 import { faultCommands } from './scenario-faults.ts';

@@ -30,14 +30,18 @@ import type { RingletError } from '../../../lib/core/errors.ts';
 import { describeAddress, describeValue } from '../../../lib/core/protocol/describe.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
-import type { DiskImage } from '../../../lib/sim/disk/disk.ts';
 import {
   deliverableHintCount,
   isEqualEverywhere,
   storedKeys,
-} from '../../../lib/sim/world/stored-keys.ts';
-import { MessageTrace, type TraceFilter } from '../../../lib/sim/world/trace.ts';
-import { World, type WorldObserver, type WorldOptions } from '../../../lib/sim/world/world.ts';
+} from '../../../lib/simulator/model-host/world/stored-keys.ts';
+import { MessageTrace, type TraceFilter } from '../../../lib/simulator/model-host/world/trace.ts';
+import {
+  World,
+  type WorldObserver,
+  type WorldOptions,
+} from '../../../lib/simulator/model-host/world/world.ts';
+import type { DiskImage } from '../../../lib/simulator/shared/disk/disk.ts';
 import { ScriptedProbe } from '../cluster/scripted-probe.ts';
 import { rotRecord } from '../store/rot-record.ts';
 import { ScenarioNames, scenarioKey } from './scenario-names.ts';

@@ -1,7 +1,7 @@
 /** A small cluster with a DynamoDB server, for tests of the server at the wire level. */
 import test from 'ava';
+import { DynamoServer } from '../../../lib/emulators/dynamo/server.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
 
 export const cluster = await Cluster.open({
   nodes: 1,

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
+import { RedisServer } from '../../../lib/emulators/redis/server.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { RedisServer } from '../../../lib/testing/serve/redis/server.ts';
 
 export interface RedisFixture {
   readonly cluster: Cluster;

@@ -1,12 +1,12 @@
 /** Redis connections on a simulated cluster, for tests that need neither threads nor a port. */
 import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { noFaults } from '../../../lib/testing/serve/faults.ts';
-import { MemoryBudget } from '../../../lib/testing/serve/memory-budget.ts';
-import { Connection, type ServerState } from '../../../lib/testing/serve/redis/connection.ts';
-import { Keyspace } from '../../../lib/testing/serve/redis/keyspace.ts';
-import { PubSub } from '../../../lib/testing/serve/redis/pub-sub.ts';
-import { Cursors } from '../../../lib/testing/serve/redis/scan-cursors.ts';
+import { noFaults } from '../../../lib/emulators/faults.ts';
+import { MemoryBudget } from '../../../lib/emulators/memory-budget.ts';
+import { Connection, type ServerState } from '../../../lib/emulators/redis/connection.ts';
+import { Keyspace } from '../../../lib/emulators/redis/keyspace.ts';
+import { PubSub } from '../../../lib/emulators/redis/pub-sub.ts';
+import { Cursors } from '../../../lib/emulators/redis/scan-cursors.ts';
 import { openSmallCluster } from '../cluster/interruptions.ts';
 
 /**

@@ -1,8 +1,8 @@
 /** The DynamoDB operations on a simulated cluster, for tests that need neither threads nor HTTP. */
 
+import { DynamoService } from '../../../lib/emulators/dynamo/service.ts';
+import { noFaults } from '../../../lib/emulators/faults.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
-import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
-import { noFaults } from '../../../lib/testing/serve/faults.ts';
 
 export type Call = <T = Record<string, unknown>>(operation: string, request: object) => Promise<T>;
 

@@ -11,7 +11,7 @@ const WORKER_COUNT = 2;
 const [dataDir, order] = process.argv.slice(2) as [string, string];
 
 if (cluster.isPrimary) {
-  const { findOwner } = await import('../../../workers/directory/directory-lock.ts');
+  const { findOwner } = await import('../../../workers/storage/directory/directory-lock.ts');
   const ask = (worker: Worker, command: string) => {
     worker.send(command);
     return once(worker, 'message');

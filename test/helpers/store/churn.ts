@@ -1,7 +1,7 @@
 /** A write workload that makes a small store flush often, and free and reuse its pages. */
 import type { ExecutionContext } from 'ava';
-import type { NodeStore, NodeStoreOptions } from '../../../workers/store/open-store.ts';
-import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
+import type { NodeStore, NodeStoreOptions } from '../../../workers/storage/store/open-store.ts';
+import { FsyncScheduler } from '../../../workers/storage/wal/fsync-scheduler.ts';
 import { createFile, p0 } from './filled-store.ts';
 import { bytesOf, keyOf, textOf } from './store-fixture.ts';
 

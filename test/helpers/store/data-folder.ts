@@ -31,8 +31,8 @@ import type { PartitionStore } from '../../../lib/core/store/partition-store.ts'
 import {
   type DataDirectory,
   openDataDirectory,
-} from '../../../workers/directory/data-directory.ts';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+} from '../../../workers/storage/directory/data-directory.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/storage/store/open-store.ts';
 import { siblingValueOf } from '../cluster/item-bytes.ts';
 import { bytesOf, keyOf, partitionId, storeOptions, untilDurable } from './store-fixture.ts';
 

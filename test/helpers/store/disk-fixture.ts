@@ -1,8 +1,8 @@
 /** Simulated disks for tests, with fsyncs that complete when the test says so. */
 import type { Durability } from '../../../lib/core/config/durability.ts';
 import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
-import { type OpenDiskOptions, SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
-import type { SimulatedStore } from '../../../lib/sim/disk/simulated-store.ts';
+import { type OpenDiskOptions, SimulatedDisk } from '../../../lib/simulator/shared/disk/disk.ts';
+import type { SimulatedStore } from '../../../lib/simulator/shared/disk/simulated-store.ts';
 import { bootId, bytesOf, keyOf, partitionId, textOf } from './store-fixture.ts';
 
 let incarnation = 0;

@@ -1,8 +1,8 @@
 /** A manual clock for a store's idle detection. */
 import { setImmediate } from 'node:timers/promises';
-import type { IdleOptions } from '../../../workers/store/idle-detector.ts';
-import type { NodeStore } from '../../../workers/store/open-store.ts';
-import { Disk } from '../../../workers/wal/disk.ts';
+import type { IdleOptions } from '../../../workers/storage/store/idle-detector.ts';
+import type { NodeStore } from '../../../workers/storage/store/open-store.ts';
+import { Disk } from '../../../workers/storage/wal/disk.ts';
 
 /** A disk that counts its background fsyncs. */
 class CountingDisk extends Disk {

@@ -1,13 +1,13 @@
 /** Rewrites a store in format 7, in which release 0.6.0 sorts the records by partition. */
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
-import { Checkpointer } from '../../../workers/store/checkpointer.ts';
-import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
-import { openStoreFile } from '../../../workers/store/store-file.ts';
-import { createTables } from '../../../workers/store/store-format.ts';
-import { MetaWriter } from '../../../workers/store/store-meta.ts';
-import { readTables } from '../../../workers/store/tables/read-tables.ts';
-import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
+import { Checkpointer } from '../../../workers/storage/store/checkpointer.ts';
+import { HighWaterMarkFile } from '../../../workers/storage/store/high-water-mark.ts';
+import { openStoreFile } from '../../../workers/storage/store/store-file.ts';
+import { createTables } from '../../../workers/storage/store/store-format.ts';
+import { MetaWriter } from '../../../workers/storage/store/store-meta.ts';
+import { readTables } from '../../../workers/storage/store/tables/read-tables.ts';
+import { RecordTables } from '../../../workers/storage/store/tables/record-tables.ts';
 
 /** The store must not be open. Its logs stay valid, and SQLite's WAL is checkpointed. */
 export function convertToPartitionOrder(file: string, markPath = `${file}.mark`): void {

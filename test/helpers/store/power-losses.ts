@@ -14,11 +14,11 @@ import {
   type NodeStoreOptions,
   openNodeStore,
   openStoreSteps,
-} from '../../../workers/store/open-store.ts';
+} from '../../../workers/storage/store/open-store.ts';
+import { Disk } from '../../../workers/storage/wal/disk.ts';
+import { runInBackground } from '../../../workers/storage/wal/disk-steps.ts';
+import { FsyncScheduler } from '../../../workers/storage/wal/fsync-scheduler.ts';
 import { syncFile } from '../../../workers/system/sync-files.ts';
-import { Disk } from '../../../workers/wal/disk.ts';
-import { runInBackground } from '../../../workers/wal/disk-steps.ts';
-import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import { IdleClock } from './idle-clock.ts';
 import {
   bytesOf,

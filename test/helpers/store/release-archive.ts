@@ -94,7 +94,7 @@ async function packRelease(installed: string): Promise<void> {
   const { Cluster } = load('ringlet') as typeof import('../../../lib/index.ts');
   const { openTable } = load(
     'ringlet/dynamodb',
-  ) as typeof import('../../../lib/embedding/dynamodb-maps/table-store.ts');
+  ) as typeof import('../../../lib/dynamodb/maps/table-store.ts');
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-archive-'));
   const write = (name: string, text: string) => fs.writeFileSync(path.join(folder, name), text);
 

@@ -1,7 +1,7 @@
 /** Corrupts a specific record on a simulated disk. */
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import type { SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
+import type { SimulatedDisk } from '../../../lib/simulator/shared/disk/disk.ts';
 
 const SEED_COUNT_MAX = 1_000;
 

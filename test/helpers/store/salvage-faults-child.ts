@@ -1,7 +1,7 @@
 /** Salvages a store under injected I/O errors, and throws if the outcome is wrong. */
 import assert from 'node:assert/strict';
 import { isRingletError } from '../../../lib/core/errors.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-format.ts';
 import { IoFaults, type IoRule } from '../disks/io-faults.ts';
 import { SalvageFixture } from './salvage-fixture.ts';
 import { tables } from './table-layout.ts';

@@ -11,11 +11,11 @@ import {
   type NodeStore,
   type NodeStoreOptions,
   openNodeStore,
-} from '../../../workers/store/open-store.ts';
-import { salvageStore } from '../../../workers/store/salvage/salvage-store.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
-import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
-import { runBlocking } from '../../../workers/wal/disk-steps.ts';
+} from '../../../workers/storage/store/open-store.ts';
+import { salvageStore } from '../../../workers/storage/store/salvage/salvage-store.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-format.ts';
+import { RecordTables } from '../../../workers/storage/store/tables/record-tables.ts';
+import { runBlocking } from '../../../workers/storage/wal/disk-steps.ts';
 import {
   bytesOf,
   keyOf,

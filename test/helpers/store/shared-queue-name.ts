@@ -1,5 +1,5 @@
 /** Creates a job queue that shares its maps with the application's items, as an import or an earlier release can. */
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import type { MapStore } from '../../../lib/index.ts';
 
 /** The queue gets one job with the ID `job`. Its name is not reserved while `write` runs. */

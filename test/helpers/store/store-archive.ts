@@ -85,10 +85,12 @@ function put(store: PartitionStore, records: readonly ArchivedRecord[]): void {
 /** Fills a store and archives its files while it is open, as a killed process would leave them. */
 async function packStore(project: string, isSalvaged: boolean): Promise<void> {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-archive-'));
-  const source = pathToFileURL(path.join(path.resolve(project), 'workers/store/open-store.ts'));
+  const source = pathToFileURL(
+    path.join(path.resolve(project), 'workers/storage/store/open-store.ts'),
+  );
   const { openNodeStore } = (await import(
     source.href
-  )) as typeof import('../../../workers/store/open-store.ts');
+  )) as typeof import('../../../workers/storage/store/open-store.ts');
   const file = path.join(folder, STORE);
   const limits = { bufferCountMax: 1000, bufferBytesMax: 2 ** 25 };
   const options = storeOptions(file, { durability: 'normal', limits });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-format.ts';
 import { neverIdle } from './never-idle.ts';
 
 /** The stores are large enough to be verified on a worker thread. */

@@ -10,12 +10,16 @@ import type {
   RecordSpace,
   StoredRecord,
 } from '../../../lib/core/store/partition-store.ts';
-import type { NodeStoreOptions } from '../../../workers/store/open-store.ts';
-import { runBlocking } from '../../../workers/wal/disk-steps.ts';
-import { blocksSuffix, contentSuffixes, logSuffixes } from '../../../workers/wal/file-names.ts';
-import { type LogRow, rowAt } from '../../../workers/wal/log-file.ts';
-import { scanLog } from '../../../workers/wal/log-scanner.ts';
-import { seedOf } from '../../../workers/wal/write-ahead-log.ts';
+import type { NodeStoreOptions } from '../../../workers/storage/store/open-store.ts';
+import { runBlocking } from '../../../workers/storage/wal/disk-steps.ts';
+import {
+  blocksSuffix,
+  contentSuffixes,
+  logSuffixes,
+} from '../../../workers/storage/wal/file-names.ts';
+import { type LogRow, rowAt } from '../../../workers/storage/wal/log-file.ts';
+import { scanLog } from '../../../workers/storage/wal/log-scanner.ts';
+import { seedOf } from '../../../workers/storage/wal/write-ahead-log.ts';
 import { smallLimits } from './small-limits.ts';
 
 export const clusterId = 'c'.repeat(32);

@@ -7,11 +7,11 @@ import Database from 'better-sqlite3';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import type { SpaceName } from '../../../lib/core/store/keyspace-id.ts';
 import type { PartitionKey } from '../../../lib/core/store/partition-store.ts';
-import { LayeredReader } from '../../../workers/store/layered-reader.ts';
-import { createTables } from '../../../workers/store/store-format.ts';
-import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
+import { LayeredReader } from '../../../workers/storage/store/layered-reader.ts';
+import { createTables } from '../../../workers/storage/store/store-format.ts';
+import { RecordTables } from '../../../workers/storage/store/tables/record-tables.ts';
 
-export { INLINE_BYTES_MAX } from '../../../workers/store/tables/key-row.ts';
+export { INLINE_BYTES_MAX } from '../../../workers/storage/store/tables/key-row.ts';
 
 /** The names of the tables, in the order of their root pages. */
 export const tables = {

@@ -8,9 +8,9 @@ import {
   openTable,
   type TableOptions,
   type TableStore,
-} from '../../../lib/embedding/dynamodb-maps/table-store.ts';
+} from '../../../lib/dynamodb/maps/table-store.ts';
+import { type ServedCluster, type ServeOptions, serve } from '../../../lib/emulators/serve.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { type ServedCluster, type ServeOptions, serve } from '../../../lib/testing/serve/serve.ts';
 import { settingsOf } from '../serve/client-settings.ts';
 
 export interface TableServer extends AsyncDisposable {

@@ -1,7 +1,7 @@
 /** Mutants of the adapters for Keyv, abstract-level and sessions, and of the checks for an empty table. */
 import { detectedIn, type Mutant } from '../mutant.ts';
 
-const adapters = 'lib/embedding/adapters';
+const adapters = 'lib/adapters';
 const inMove = detectedIn('threads/programs/adapter-move');
 const inAdapters = detectedIn('threads/programs/adapters');
 const inSessions = detectedIn('threads/programs/session');
@@ -73,12 +73,12 @@ export const adapterMutants: readonly Mutant[] = [
     'move-stops-at-an-empty-page',
     'a migration takes a table for empty because its first page is, and overwrites its items',
     'a target is not empty because',
-    ['lib/embedding/move/table-access.ts', '      after = page.LastEvaluatedKey;\n'],
+    ['lib/dynamodb/move/table-access.ts', '      after = page.LastEvaluatedKey;\n'],
   ),
   detectedIn('threads/table/errors')(
     'table-is-claimed-after-an-empty-page',
     'openTable() claims a table of another application because its first page is empty',
     'although its first page is empty',
-    ['lib/embedding/dynamodb-maps/table-setup.ts', 'after = page.LastEvaluatedKey;'],
+    ['lib/dynamodb/maps/table-setup.ts', 'after = page.LastEvaluatedKey;'],
   ),
 ];

@@ -1,5 +1,5 @@
 /** Mutants of Merkle trees and anti-entropy. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { healthy, missedWrites } from '../bucket-plans.ts';
 import type { Mutant } from '../mutant.ts';
 

@@ -1,10 +1,10 @@
 /** Mutants of the rules by which a benchmark judges a load, and compares the work of an operation with its baseline. */
 import type { Mutant } from '../mutant.ts';
 
-const work = 'lib/benchmarking/engine/verdicts/baseline/work.ts';
+const work = 'lib/benchmarking/verdicts/baseline/work.ts';
 const file = 'test/unit/bench/baseline-check.test.ts';
-const run = 'lib/benchmarking/engine/run';
-const verdicts = 'lib/benchmarking/engine/verdicts';
+const run = 'lib/benchmarking/run';
+const verdicts = 'lib/benchmarking/verdicts';
 const changes = 'test/unit/bench/capacity-changes.test.ts';
 const account = 'test/unit/bench/account.test.ts';
 const rates = 'test/unit/bench/sustained-rates.test.ts';
@@ -121,7 +121,7 @@ export const benchmarkMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/benchmarking/engine/verdicts/limits.ts',
+        file: 'lib/benchmarking/verdicts/limits.ts',
         replace: 'errors + late + notStarted',
         by: 'errors',
       },
@@ -147,7 +147,7 @@ export const benchmarkMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/benchmarking/engine/run/timeline/phases.ts',
+        file: 'lib/benchmarking/run/timeline/phases.ts',
         replace: ' - sample.latencyMs / 1000',
         by: '',
       },
@@ -160,7 +160,7 @@ export const benchmarkMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/benchmarking/engine/targets/data-directory.ts',
+        file: 'lib/benchmarking/targets/data-directory.ts',
         replace: '{ ...options, dataDir: copy.path }',
         by: 'options',
       },

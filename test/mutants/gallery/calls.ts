@@ -181,13 +181,13 @@ export const callMutants: readonly Mutant[] = [
     'queued-batch-keeps-its-objects',
     'a queued batch of a bucket keeps more memory alive than the budget counts',
     'its real size',
-    ['lib/client/bucket/bucket.ts', 'return this.writeBatch(', 'return await this.writeBatch('],
+    ['lib/buckets/bucket.ts', 'return this.writeBatch(', 'return await this.writeBatch('],
   ),
   inProgram(
     'rejected-sessions-stay-in-memory',
     'the rejected writes of a burst of sessions abort the process',
     'no burst aborts a host',
-    ['lib/embedding/adapters/session.ts', 'budget?.isFullFor() ?', 'false ?'],
+    ['lib/adapters/session.ts', 'budget?.isFullFor() ?', 'false ?'],
   ),
   inProgram(
     'waits-examine-a-new-queue-separately',

@@ -1,7 +1,7 @@
 /** Mutants of the benchmark's comparisons: between modules, between simulated sides, and with a simulated baseline. */
 import type { Mutant } from '../mutant.ts';
 
-const engine = 'lib/benchmarking/engine';
+const engine = 'lib/benchmarking';
 
 export const comparisonMutants: readonly Mutant[] = [
   {

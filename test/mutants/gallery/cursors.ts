@@ -31,7 +31,7 @@ export const cursorMutants: readonly Mutant[] = [
     ['lib/maps/api/bulk/update-cursor.ts', 'ownStart < start || '],
   ),
   inFiles('report-has-cursor-key', '`ringlet inspect` prints the key', 'shows the key', [
-    'workers/inspect/inspect.ts',
+    'workers/storage/inspect/inspect.ts',
     ', cursorKey: undefined',
   ]),
 ];

@@ -1,5 +1,5 @@
 /** Mutants of intents, deferred writes and the overlay, most of which a random sweep must detect. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { busyMap, fullDisks } from '../map-plans.ts';
 import { detectedIn, type Mutant, sweptOnHost } from '../mutant.ts';
 

@@ -275,7 +275,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/tables/verified-page.ts',
+        file: 'workers/storage/store/tables/verified-page.ts',
         replace: '!isComplete(run, range, rows, start > 0, !hasNext && !isCut)',
         by: 'false',
       },
@@ -288,7 +288,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/client/bucket/scan.ts',
+        file: 'lib/client/scans/scan.ts',
         replace: "key, 'quorum', settings)",
         by: "key, 'quorum', { ...given, replication: { ...given.replication, strict: false } })",
       },
@@ -301,7 +301,7 @@ export const directReadMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/client/bucket/scan.ts',
+        file: 'lib/client/scans/scan.ts',
         replace: 'if (!reader.mayHoldRecords) {',
         by: '{',
       },

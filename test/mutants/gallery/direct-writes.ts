@@ -1,5 +1,5 @@
 /** Mutants of direct writes, in which the sequencer's client sends records to their replica nodes. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { busyMap, fullDisks, unreplicatedMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import type { Change } from '../../../bench/harness/source-changes.ts';
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { healthy } from '../bucket-plans.ts';
 import type { Mutant, NamedTest } from '../mutant.ts';
 

@@ -3,7 +3,7 @@ import type { Mutant } from '../mutant.ts';
 import { tested } from './explanations.ts';
 
 const history = 'lib/cluster/history';
-const trial = 'lib/benchmarking/engine/trial';
+const trial = 'lib/search/trial';
 const causes = 'test/threads/programs/explain-causes.test.ts';
 const explain = 'test/threads/programs/explain.test.ts';
 

@@ -39,7 +39,7 @@ export const explanationMutants: readonly Mutant[] = [
   tested(
     'search-keeps-module-state',
     "a seed inherits the module's variables from the previous seed of its thread",
-    ['lib/benchmarking/engine/workloads/module/source.ts', 'loadCount++ === 0', 'true'],
+    ['lib/benchmarking/workloads/module/source.ts', 'loadCount++ === 0', 'true'],
     { file: 'test/cli/sim-workload.test.ts', title: 'get-and-set' },
   ),
   tested(

@@ -457,7 +457,7 @@ const destroying: readonly Mutant[] = [
     'voided-count-includes-blank-lines',
     'the blank lines of an edited file count as voided values',
     'blank lines',
-    ['workers/directory/voided-files.ts', 'byte > SPACE && isBlank', 'byte === NEWLINE'],
+    ['workers/storage/directory/voided-files.ts', 'byte > SPACE && isBlank', 'byte === NEWLINE'],
   ),
   files(
     'repair-skips-sweep',

@@ -156,7 +156,7 @@ export const gapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/salvage/positions.ts',
+        file: 'workers/storage/store/salvage/positions.ts',
         replace: 'isShared ? Infinity',
         by: 'isShared ? 1',
       },
@@ -169,7 +169,7 @@ export const gapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/salvage/positions.ts',
+        file: 'workers/storage/store/salvage/positions.ts',
         replace: 'keyspaceId < keyspaceAt(bound)',
         by: 'false',
       },
@@ -182,7 +182,7 @@ export const gapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/salvage/record-order.ts',
+        file: 'workers/storage/store/salvage/record-order.ts',
         replace: 'return order;',
         by: "return 'key';",
       },
@@ -195,7 +195,7 @@ export const gapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/salvage/record-gaps.ts',
+        file: 'workers/storage/store/salvage/record-gaps.ts',
         replace: 'to: second.to, ',
         by: '',
       },
@@ -208,7 +208,7 @@ export const gapMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/tables/key-table.ts',
+        file: 'workers/storage/store/tables/key-table.ts',
         replace: '+partition = ? AND +key = ?',
         by: '? NOTNULL AND ? NOTNULL',
       },

@@ -1,5 +1,5 @@
 /** Mutants of failure detection and gossip in large clusters. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { healthy } from '../bucket-plans.ts';
 import type { Mutant } from '../mutant.ts';
 

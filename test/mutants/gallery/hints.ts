@@ -1,5 +1,5 @@
 /** Mutants of sloppy quorums, hinted handoff and session reads. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { laggingReplicas, missedWrites, quorums, rejectedWrites } from '../bucket-plans.ts';
 import type { Mutant } from '../mutant.ts';
 

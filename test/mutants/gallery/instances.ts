@@ -1,10 +1,10 @@
 /** Mutants of the search for bugs in a module: its instances, the independence of its seeds, and its shrinking. */
 import { detectedIn, type Mutant } from '../mutant.ts';
 
-const engine = 'lib/benchmarking/engine';
+const engine = 'lib/benchmarking';
 const instances = 'test/cli/sim-instances.test.ts';
 const repetition = 'test/cli/sim-repetition.test.ts';
-const nodeApi = 'lib/virtual-host/node-api';
+const nodeApi = 'lib/simulator/real-host/node-api';
 const inProcesses = detectedIn('cli/sim-processes');
 const inServices = detectedIn('cli/sim-services');
 const inIo = detectedIn('unit/virtual-host/io');
@@ -55,7 +55,7 @@ export const instanceMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/cli/seed-runner/workload-search.ts',
+        file: 'lib/search/workload-search.ts',
         replace: 'if (!hasRequests)',
         by: 'if (false)',
       },
@@ -99,7 +99,7 @@ export const instanceMutants: readonly Mutant[] = [
     'real timing orders the results of the thread pool',
     'arrive in order',
     [
-      'lib/virtual-host/virtual-loop.ts',
+      'lib/simulator/real-host/virtual-loop.ts',
       'result.task = owner',
       'this.results.splice(this.results.indexOf(result), 1); this.results.unshift(result); result.task = owner',
     ],

@@ -115,7 +115,7 @@ export const keyTypeMutants: readonly Mutant[] = [
     'late-sample-outlives-table-drop',
     'a late sample records the type of a map that was dropped from a table',
     'a sample that arrives',
-    ['lib/embedding/dynamodb-maps/table-indexes.ts', 'if (index === null) keyTypes.onDrop(name);'],
+    ['lib/dynamodb/maps/table-indexes.ts', 'if (index === null) keyTypes.onDrop(name);'],
   ),
   records(
     'key-type-is-not-retried',

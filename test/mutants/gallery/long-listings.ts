@@ -143,7 +143,7 @@ export const longListingMutants: readonly Mutant[] = [
     [pins, 'pin.stalled.has(location.recordKey)', 'false'],
   ),
   processes('server-listing-fails', 'KEYS fails in a failover', 'Redis server', [
-    'lib/testing/serve/redis/databases.ts',
+    'lib/emulators/redis/databases.ts',
     'resuming(cluster.map(name,',
     '(cluster.map(name,',
   ]),

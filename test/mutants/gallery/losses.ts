@@ -1,5 +1,5 @@
 /** Bugs in the decision whether a damaged cluster may continue, and in the recovery from a loss. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { healthy } from '../bucket-plans.ts';
 import { busyMap } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';

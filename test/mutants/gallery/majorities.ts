@@ -1,5 +1,5 @@
 /** Mutants of quorums that must follow the ring while a cluster or its zones change size. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { healthy, quorums } from '../bucket-plans.ts';
 import { detectedIn, type Mutant } from '../mutant.ts';
 

@@ -1,5 +1,5 @@
 /** Mutants of maps, which break the atomicity of updates, transactions, indexes or watches. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { quorums } from '../bucket-plans.ts';
 import { busyMap, fullDisks } from '../map-plans.ts';
 import type { Mutant } from '../mutant.ts';

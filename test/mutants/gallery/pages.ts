@@ -11,7 +11,7 @@ export const pageMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/store-file.ts',
+        file: 'workers/storage/store/store-file.ts',
         replace: 'secure_delete = ON',
         by: 'secure_delete = FAST',
       },
@@ -24,7 +24,7 @@ export const pageMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/free-pages.ts',
+        file: 'workers/storage/store/free-pages.ts',
         replace: "=== 'index') return true",
         by: "=== 'index') return false",
       },
@@ -76,7 +76,7 @@ export const pageMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/backup/stores/verify-copy.ts',
+        file: 'workers/storage/backup/stores/verify-copy.ts',
         replace: 'checksums !== undefined',
         by: 'false',
       },
@@ -89,7 +89,7 @@ export const pageMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/backup/stores/verify-copy.ts',
+        file: 'workers/storage/backup/stores/verify-copy.ts',
         replace: 'const { owner = file.meta } = task;',
         by: 'const owner = file.meta;',
       },
@@ -105,7 +105,7 @@ export const pageMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/salvage/salvaged-rows.ts',
+        file: 'workers/storage/store/salvage/salvaged-rows.ts',
         replace: 'of survey.outdatedRanges()',
         by: 'of []',
       },

@@ -9,7 +9,7 @@ export const recipeMutants: readonly Mutant[] = [
     'the Redis server rejects a key whose bytes encode a number',
     'any binary key in database 0',
     [
-      'lib/testing/serve/redis/databases.ts',
+      'lib/emulators/redis/databases.ts',
       "cluster.map(name, { codec: bytes, keyType: 'any' })",
       'cluster.map(name, { codec: bytes })',
     ],
@@ -18,7 +18,7 @@ export const recipeMutants: readonly Mutant[] = [
     'dynamo-rejects-encoded-tuples',
     'the DynamoDB server rejects a sort key whose bytes encode the parts of a tuple',
     'any binary sort key',
-    ['lib/testing/serve/dynamo/tables/key-layout.ts', "{ keyType: 'any' }", '{}'],
+    ['lib/emulators/dynamo/tables/key-layout.ts', "{ keyType: 'any' }", '{}'],
   ),
   detectedIn('sim/preference-list')(
     'view-map-is-located-as-bucket',

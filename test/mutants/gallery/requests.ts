@@ -1,5 +1,5 @@
 /** Mutants of request outcomes: wrong errors, requests that never complete, and nondeterminism. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { healthy, quorums } from '../bucket-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
@@ -342,7 +342,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/client/bucket/requests.ts',
+        file: 'lib/buckets/requests.ts',
         replace: '() => onFailed(error));',
         by: 'onFailed);',
       },

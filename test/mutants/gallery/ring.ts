@@ -1,5 +1,5 @@
 /** Mutants of the ring: replica placement and membership changes. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { healthy, quorums } from '../bucket-plans.ts';
 import { detectedIn, type Mutant, sweptOnHost } from '../mutant.ts';
 
@@ -326,7 +326,7 @@ export const ringMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/tables/segment-writer.ts',
+        file: 'workers/storage/store/tables/segment-writer.ts',
         replace: ' || indexOfKey(segment, partition, keyHash, index + 1) >= 0',
         by: '',
       },

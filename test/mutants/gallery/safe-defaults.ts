@@ -35,13 +35,13 @@ export const safeDefaultMutants: readonly Mutant[] = [
     'bucket-update-drops-expiry',
     'an update makes an expiring key permanent',
     'keep the expiry of a key',
-    ['lib/client/bucket/requests.ts', 'keptMs ?? (', '('],
+    ['lib/buckets/requests.ts', 'keptMs ?? (', '('],
   ),
   buckets(
     'bucket-put-keeps-past-expiry',
     'a conditional put takes over the expiry of a key that has expired',
     'does not pass on its expiry',
-    ['lib/client/bucket/requests.ts', 'expiresMs > this.environment.time.wallMs', 'expiresMs > 0'],
+    ['lib/buckets/requests.ts', 'expiresMs > this.environment.time.wallMs', 'expiresMs > 0'],
   ),
   buckets('quorums-stay-at-two', 'R and W do not grow with N', 'strict quorums overlap', [
     'lib/core/config/replication.ts',
@@ -52,7 +52,7 @@ export const safeDefaultMutants: readonly Mutant[] = [
     'lower-n-goes-unnoticed',
     "a bucket with the cluster's N misses the keys that have a lower one",
     'keys with a lower N',
-    ['lib/client/bucket/replication-check.ts', ' && this.foundN === undefined'],
+    ['lib/buckets/replication-check.ts', ' && this.foundN === undefined'],
   ),
   clusters(
     'stored-lower-n-goes-unnoticed',
@@ -70,7 +70,7 @@ export const safeDefaultMutants: readonly Mutant[] = [
     'failed-sample-clears-bucket',
     'a bucket is taken to have no keys with a lower N because a node was down during its sample',
     'keys with a lower N',
-    ['lib/client/bucket/replication-check.ts', 'this.foundN ?? lowest', 'lowest'],
+    ['lib/buckets/replication-check.ts', 'this.foundN ?? lowest', 'lowest'],
   ),
   stores(
     'empty-prefix-clears-map',

@@ -73,7 +73,7 @@ export const slipMutants: readonly Mutant[] = [
     'a batched read prefers the oldest write buffer',
     'prefers the newest write buffer',
     [
-      'workers/store/layered-reader.ts',
+      'workers/storage/store/layered-reader.ts',
       'entry ??= buffer.getOutline(partition, key);',
       'entry = buffer.getOutline(partition, key) ?? entry;',
     ],
@@ -83,7 +83,7 @@ export const slipMutants: readonly Mutant[] = [
     'retention spares the oldest backup of a missing node instead of the latest',
     'spares the latest backup that has a node',
     [
-      'workers/backup/writer/backup-retention.ts',
+      'workers/storage/backup/writer/backup-retention.ts',
       'list.findLast((name) => hasStore(path.join(target, name), id)),',
       'list.find((name) => hasStore(path.join(target, name), id)),',
     ],
@@ -102,14 +102,14 @@ export const slipMutants: readonly Mutant[] = [
     'counter-keeps-total-under-new-name',
     'a counter keeps its total under a new writer name',
     'counters apply acknowledged increments once',
-    ['lib/client/bucket/counters.ts', '        this.total = ZERO;\n', ''],
+    ['lib/buckets/counters.ts', '        this.total = ZERO;\n', ''],
   ),
   detectedIn('threads/table/snapshots')(
     'table-snapshot-ignores-created-item',
     'a snapshot of a table ignores the creation of an item that it has read as absent',
     'read as absent changes before it',
     [
-      'lib/embedding/dynamodb-maps/table-snapshot.ts',
+      'lib/dynamodb/maps/table-snapshot.ts',
       '    if (earlier === undefined) return false;\n    if (earlier.value === null) return current.value !== null;',
       '    if (earlier === undefined || earlier.value === null) return false;',
     ],

@@ -2,7 +2,7 @@
 import { detectedIn, type Mutant } from '../mutant.ts';
 
 const stored = detectedIn('unit/serve/redis-sorted-sets');
-const sortedSet = 'lib/testing/serve/redis/sorted-set.ts';
+const sortedSet = 'lib/emulators/redis/sorted-set.ts';
 
 export const sortedSetMutants: readonly Mutant[] = [
   stored(

@@ -2,7 +2,7 @@
  * Mutants of storage: undetected data loss, and responses that are sent before their commit is
  * durable.
  */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { deletes, healthy, quorums } from '../bucket-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
@@ -16,10 +16,10 @@ const replicaServer = 'actors/request/replica-server.ts';
 const versionVector = 'lib/core/clock/version-vector.ts';
 const turn = 'lib/core/runtime/turn.ts';
 const opening = 'lib/core/store/opening.ts';
-const disk = 'lib/sim/disk/disk.ts';
-const writeAheadLog = 'workers/wal/write-ahead-log.ts';
-const fsyncScheduler = 'workers/wal/fsync-scheduler.ts';
-const backgroundWriter = 'workers/store/background-writer.ts';
+const disk = 'lib/simulator/shared/disk/disk.ts';
+const writeAheadLog = 'workers/storage/wal/write-ahead-log.ts';
+const fsyncScheduler = 'workers/storage/wal/fsync-scheduler.ts';
+const backgroundWriter = 'workers/storage/store/background-writer.ts';
 
 /** Fsyncs are slow, so most power losses discard writes that are still in flight. */
 const powerLosses: Partial<Plan> = {
@@ -190,7 +190,9 @@ export const storeMutants: readonly Mutant[] = [
     id: 'backup-keeps-incarnation',
     bug: 'a restored node reuses the dots that its source issued after the backup',
     checkers: ['test'],
-    changes: [{ file: 'workers/backup/stores/close-copy.ts', replace: ', retirement]', by: ']' }],
+    changes: [
+      { file: 'workers/storage/backup/stores/close-copy.ts', replace: ', retirement]', by: ']' },
+    ],
     test: { file: 'test/threads/files/backup-restore.test.ts', title: 'reuse no dots' },
   },
   {
@@ -225,7 +227,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/backup/stores/close-copy.ts',
+        file: 'workers/storage/backup/stores/close-copy.ts',
         replace: 'yield* flush(database, tables, buffer);\n    buffer =',
         by: 'buffer =',
       },
@@ -238,7 +240,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/backup/writer/copy-writer.ts',
+        file: 'workers/storage/backup/writer/copy-writer.ts',
         replace: 'await syncCopy(this.filesOf(id))',
         by: 'this.filesOf(id)',
       },
@@ -475,7 +477,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: 'workers/wal/wal-syncer.ts',
+        file: 'workers/storage/wal/wal-syncer.ts',
         replace: 'const { coveredNumber } = this;',
         by: 'const coveredNumber = this.wantedNumber;',
       },
@@ -517,13 +519,13 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: 'workers/wal/log-scanner.ts',
+        file: 'workers/storage/wal/log-scanner.ts',
         replace: 'return row.salt === before.salt && row.commitNumber > before.commitNumber;',
         by: 'return row.commitNumber !== before.commitNumber;',
       },
       { file: writeAheadLog, replace: 'if (last.commitNumber <= lastNumber) continue;', by: '' },
       {
-        file: 'workers/wal/logged-rows.ts',
+        file: 'workers/storage/wal/logged-rows.ts',
         replace: 'if (row.commitNumber <= lastNumber) continue;',
         by: '',
       },
@@ -567,7 +569,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: 'workers/wal/disk-steps.ts',
+        file: 'workers/storage/wal/disk-steps.ts',
         replace: 'disk.sync(file, onEnd)',
         by: 'onEnd(null)',
       },
@@ -580,7 +582,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: 'workers/store/checkpointer.ts',
+        file: 'workers/storage/store/checkpointer.ts',
         replace: 'yield file;',
         by: 'if (!this.isClosing) yield file;',
       },
@@ -621,7 +623,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/tables/verified-page.ts',
+        file: 'workers/storage/store/tables/verified-page.ts',
         replace: '!isComplete(run, range, rows, start > 0, !hasNext && !isCut)',
         by: 'false',
       },
@@ -634,7 +636,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/tables/verified-page.ts',
+        file: 'workers/storage/store/tables/verified-page.ts',
         replace: 'else if (isWanted(filter, partitions.charCodeAt(index)))',
         by: 'else if (filter === null)',
       },
@@ -647,7 +649,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/tables/table-cursor.ts',
+        file: 'workers/storage/store/tables/table-cursor.ts',
         replace: 'this.page.rest !== null',
         by: 'false',
       },
@@ -660,7 +662,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/tables/segment-writer.ts',
+        file: 'workers/storage/store/tables/segment-writer.ts',
         replace: 'if (!isVerified) return null;',
         by: '',
       },
@@ -673,7 +675,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/legacy/sorted-run.ts',
+        file: 'workers/storage/store/legacy/sorted-run.ts',
         replace: 'recoverKey(bytes, run.filter)',
         by: 'row',
       },
@@ -686,7 +688,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/replacement-file.ts',
+        file: 'workers/storage/store/replacement-file.ts',
         replace: 'yield* this.syncSteps();\n    this.close();',
         by: 'this.close();',
       },
@@ -699,7 +701,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/legacy/partitioned-reader.ts',
+        file: 'workers/storage/store/legacy/partitioned-reader.ts',
         replace: ', remains: tables.sealedOf(keyspaceId, key)!',
         by: '',
       },
@@ -712,7 +714,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/legacy/migration.ts',
+        file: 'workers/storage/store/legacy/migration.ts',
         replace: 'hasUserTables(database) ?',
         by: 'false ?',
       },
@@ -738,7 +740,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/sqlite-store.ts',
+        file: 'workers/storage/store/sqlite-store.ts',
         replace: 'if (keepsLog) this.log.sync();',
         by: '',
       },
@@ -793,7 +795,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/salvage/logged-commits.ts',
+        file: 'workers/storage/store/salvage/logged-commits.ts',
         replace: 'isCorrupt: true',
         by: 'isCorrupt: false',
       },
@@ -807,7 +809,9 @@ export const storeMutants: readonly Mutant[] = [
     id: 'replay-keeps-later-epochs',
     bug: 'a GC epoch that follows lost commits makes a rolled-back node keep deleted items',
     checkers: ['test'],
-    changes: [{ file: 'workers/store/open-store.ts', replace: 'filter.apply(rows)', by: 'rows' }],
+    changes: [
+      { file: 'workers/storage/store/open-store.ts', replace: 'filter.apply(rows)', by: 'rows' },
+    ],
     test: { file: 'test/threads/files/log-gap.test.ts', title: 'an older file' },
   },
   {
@@ -816,7 +820,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/batched-replay.ts',
+        file: 'workers/storage/store/batched-replay.ts',
         replace: ' && batch.lastNumber >= filter.lastFilteredNumber',
         by: '',
       },
@@ -829,7 +833,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/background-writer.ts',
+        file: 'workers/storage/store/background-writer.ts',
         replace: 'frozen.weightedCount',
         by: 'frozen.writtenCount',
       },

@@ -1,9 +1,9 @@
 /** Mutants that break unique indexes on DynamoDB tables and in migrations. Named tests detect them. */
 import type { Mutant } from '../mutant.ts';
 
-const items = 'lib/embedding/dynamodb-maps/table-items.ts';
-const records = 'lib/embedding/dynamodb-maps/table-records.ts';
-const uniqueWrites = 'lib/embedding/dynamodb-maps/unique-writes.ts';
+const items = 'lib/dynamodb/maps/table-items.ts';
+const records = 'lib/dynamodb/maps/table-records.ts';
+const uniqueWrites = 'lib/dynamodb/maps/unique-writes.ts';
 
 function detectedBy(title: string, file = 'test/threads/table/unique.test.ts') {
   return { checkers: ['test'], test: { file, title } } as const;
@@ -22,7 +22,7 @@ export const tableMutants: readonly Mutant[] = [
     bug: 'the condition of a rejected claim holds again once the value is freed',
     changes: [
       {
-        file: 'lib/embedding/dynamodb-maps/table-format.ts',
+        file: 'lib/dynamodb/maps/table-format.ts',
         replace: 'attribute_not_exists(p) OR v = :v',
         by: 'attribute_not_exists(v) OR v = :v',
       },
@@ -64,7 +64,7 @@ export const tableMutants: readonly Mutant[] = [
     bug: 'a migration cannot copy an item while an outdated copy of another has its unique value',
     changes: [
       {
-        file: 'lib/embedding/move/map-move.ts',
+        file: 'lib/dynamodb/move/map-move.ts',
         replace: 'if (!isEqual(holder) && this.mayOverwrite(holder))',
         by: 'if (false)',
       },

@@ -16,7 +16,7 @@ export const toolMutants: readonly Mutant[] = [
   tested(
     'closed-socket-counts-as-root',
     'a socket that its process has closed is taken for one of root',
-    ['lib/testing/serve/socket-table.ts', "if (inode === '0') continue;", ''],
+    ['lib/emulators/socket-table.ts', "if (inode === '0') continue;", ''],
     { file: 'test/unit/serve/socket-table.test.ts', title: 'has no owner' },
   ),
   tested(
@@ -28,7 +28,7 @@ export const toolMutants: readonly Mutant[] = [
   tested(
     'tests-keep-real-endpoint',
     'tests connect to the server that the shell has configured',
-    ['lib/testing/serve/test-environment.ts', '!isInherited || !env[name]', '!env[name]'],
+    ['lib/emulators/test-environment.ts', '!isInherited || !env[name]', '!env[name]'],
     { file: 'test/unit/serve/test-environment.test.ts', title: 'already set is replaced' },
   ),
   tested(
@@ -46,7 +46,7 @@ export const toolMutants: readonly Mutant[] = [
   tested(
     'restore-mixes-clusters',
     'a restore takes the newest backup of any cluster',
-    ['workers/backup/restore/restore.ts', 'checkOneCluster(source, selectable);', ''],
+    ['workers/storage/backup/restore/restore.ts', 'checkOneCluster(source, selectable);', ''],
     { file: 'test/cli/restore.test.ts', title: 'two clusters' },
   ),
   tested(
@@ -58,7 +58,7 @@ export const toolMutants: readonly Mutant[] = [
   tested(
     'isolate-replaces-partition',
     'isolating a node reconnects the nodes that were isolated before',
-    ['lib/scenarios/apply-fault.ts', 'groupsThatIsolate(ids, groups))', '[ids])'],
+    ['lib/faults/apply-fault.ts', 'groupsThatIsolate(ids, groups))', '[ids])'],
     { file: actions, title: 'concurrent isolations' },
   ),
   tested(

@@ -1,5 +1,5 @@
 /** Mutants of versioning and merging: lost writes, spurious siblings and reused dots. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { healthy, laggingReplicas, quorums } from '../bucket-plans.ts';
 import type { Mutant } from '../mutant.ts';
 

@@ -1,5 +1,5 @@
 /** Mutants of zones: timeouts that ignore their latency, the choice of replicas, and local quorums. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { healthy, quorums } from '../bucket-plans.ts';
 import type { Mutant } from '../mutant.ts';
 

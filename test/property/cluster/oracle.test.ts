@@ -21,13 +21,13 @@ import {
   nodeOfActor,
   type VersionVector,
 } from '../../../lib/core/clock/version-vector.ts';
-import { NEVER } from '../../../lib/sim/checkers/key-history.ts';
+import { NEVER } from '../../../lib/simulator/model-host/checkers/key-history.ts';
 import {
   Oracle,
   type OracleChecker,
   type Read,
   type Write,
-} from '../../../lib/sim/checkers/oracle.ts';
+} from '../../../lib/simulator/model-host/checkers/oracle.ts';
 import '../../helpers/runner/same-cases.ts';
 
 // ---------------------------------------------------------------------------------- the naive oracle

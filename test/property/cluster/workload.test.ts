@@ -4,13 +4,9 @@
  */
 import test from 'ava';
 import fc from 'fast-check';
-import { parseProperties } from '../../../lib/benchmarking/engine/plan/ycsb/properties.ts';
-import { ZIPFIAN_CONSTANT } from '../../../lib/benchmarking/engine/plan/ycsb/settings.ts';
-import {
-  fnv64,
-  fnvDecimal,
-  fnvModulo,
-} from '../../../lib/benchmarking/engine/workloads/ycsb/fnv-hash.ts';
+import { parseProperties } from '../../../lib/benchmarking/plan/ycsb/properties.ts';
+import { ZIPFIAN_CONSTANT } from '../../../lib/benchmarking/plan/ycsb/settings.ts';
+import { fnv64, fnvDecimal, fnvModulo } from '../../../lib/benchmarking/workloads/ycsb/fnv-hash.ts';
 import {
   exponential,
   hotspot,
@@ -21,7 +17,7 @@ import {
   uniform,
   ZipfianGenerator,
   zeta,
-} from '../../../lib/benchmarking/engine/workloads/ycsb/generators.ts';
+} from '../../../lib/benchmarking/workloads/ycsb/generators.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import test from 'ava';
-import { keyAfterPrefix } from '../../../lib/client/bucket/scan.ts';
+import { keyAfterPrefix } from '../../../lib/client/scans/scan.ts';
 import {
   indexPrefix,
   isIndexKey,

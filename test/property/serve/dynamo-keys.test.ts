@@ -1,8 +1,8 @@
 /** Tests that encoded DynamoDB keys sort in the same order as their values. */
 import { fc, testProp } from '@fast-check/ava';
-import { compareValues } from '../../../lib/testing/serve/dynamo/values/compare.ts';
-import { formatDecimal, parseDecimal } from '../../../lib/testing/serve/dynamo/values/decimal.ts';
-import { keyBytes } from '../../../lib/testing/serve/dynamo/values/key-bytes.ts';
+import { compareValues } from '../../../lib/emulators/dynamo/values/compare.ts';
+import { formatDecimal, parseDecimal } from '../../../lib/emulators/dynamo/values/decimal.ts';
+import { keyBytes } from '../../../lib/emulators/dynamo/values/key-bytes.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const DIGITS_MAX = 10n ** 38n - 1n;

@@ -3,14 +3,14 @@
  * errors.
  */
 import { fc, testProp } from '@fast-check/ava';
-import { DynamoError } from '../../../lib/testing/serve/dynamo/errors.ts';
+import { DynamoError } from '../../../lib/emulators/dynamo/errors.ts';
 import type {
   Condition,
   Operand,
-} from '../../../lib/testing/serve/dynamo/expressions/condition-nodes.ts';
-import type { Path } from '../../../lib/testing/serve/dynamo/expressions/paths.ts';
-import { readStatement } from '../../../lib/testing/serve/dynamo/partiql/statement.ts';
-import type { AttributeValue } from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
+} from '../../../lib/emulators/dynamo/expressions/condition-nodes.ts';
+import type { Path } from '../../../lib/emulators/dynamo/expressions/paths.ts';
+import { readStatement } from '../../../lib/emulators/dynamo/partiql/statement.ts';
+import type { AttributeValue } from '../../../lib/emulators/dynamo/values/attribute-value.ts';
 import { cpuTimeMs } from '../../../workers/system/processes.ts';
 import '../../helpers/runner/same-cases.ts';
 

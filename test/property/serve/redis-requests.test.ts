@@ -1,8 +1,8 @@
 /** Tests the Redis protocol parser with arbitrary input and arbitrary chunk boundaries. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { literalStart, matchesGlob } from '../../../lib/testing/serve/redis/commands/glob.ts';
-import { ProtocolError, RequestParser } from '../../../lib/testing/serve/redis/request-parser.ts';
+import { literalStart, matchesGlob } from '../../../lib/emulators/redis/commands/glob.ts';
+import { ProtocolError, RequestParser } from '../../../lib/emulators/redis/request-parser.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const REQUEST_BYTES_MAX = 4096;

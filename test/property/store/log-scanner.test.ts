@@ -2,11 +2,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { fc, testProp } from '@fast-check/ava';
-import { runBlocking } from '../../../workers/wal/disk-steps.ts';
-import { ROW_HEAD_BYTES } from '../../../workers/wal/log-file.ts';
-import { WINDOW_BYTES } from '../../../workers/wal/log-scanner.ts';
-import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
-import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
+import { runBlocking } from '../../../workers/storage/wal/disk-steps.ts';
+import { ROW_HEAD_BYTES } from '../../../workers/storage/wal/log-file.ts';
+import { WINDOW_BYTES } from '../../../workers/storage/wal/log-scanner.ts';
+import { WriteAheadLog } from '../../../workers/storage/wal/write-ahead-log.ts';
+import { WriteBuffer } from '../../../workers/storage/wal/write-buffer.ts';
 import {
   flipByte,
   keyOf,

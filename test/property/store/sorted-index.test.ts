@@ -7,7 +7,7 @@ import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { mergeCursors, type ScanRange } from '../../../lib/core/store/merged-scan.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
 import { isStoredBefore, type StoredKey } from '../../../lib/core/store/sorted-index.ts';
-import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
+import { WriteBuffer } from '../../../workers/storage/wal/write-buffer.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 
 const RECORD = Uint8Array.of(1);

@@ -1,7 +1,7 @@
 /** Records in the order of their keys, against a plain map that is sorted each time. */
 import { fc, testProp } from '@fast-check/ava';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
-import { SortedRecords } from '../../../lib/sim/disk/sorted-records.ts';
+import { SortedRecords } from '../../../lib/simulator/shared/disk/sorted-records.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const key = fc.constantFrom(...['a', 'b', 'ba', 'c', '\xff', ''].map((text) => text as RecordKey));

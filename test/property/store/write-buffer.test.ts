@@ -8,8 +8,8 @@ import type { BufferLayer } from '../../../lib/core/store/buffer-layer.ts';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
 import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
-import { ROW_HEAD_BYTES, readRecords } from '../../../workers/wal/log-file.ts';
-import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
+import { ROW_HEAD_BYTES, readRecords } from '../../../workers/storage/wal/log-file.ts';
+import { WriteBuffer } from '../../../workers/storage/wal/write-buffer.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const keyspaceIds = [0, 1, 65_537] as KeyspaceId[];

@@ -1,9 +1,9 @@
 /** Every form of index query returns what a plain model returns, for values and bounds of all types. */
 import { inspect } from 'node:util';
 import { fc, testProp } from '@fast-check/ava';
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { structured } from '../../../lib/adapters/structured.ts';
 import type { IndexedValue, IndexQuery } from '../../../lib/index.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import { allPages } from '../../helpers/cluster/page-cases.ts';
 import { type Fields, queryModel } from '../../helpers/cluster/query-model.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

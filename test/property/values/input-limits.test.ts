@@ -1,11 +1,11 @@
 /** Fuzzes the checks that run before input is parsed or encoded. */
 import test from 'ava';
 import fc from 'fast-check';
+import { structured } from '../../../lib/adapters/structured.ts';
 import { boundedEncodeOf, type Codec } from '../../../lib/core/base/codec.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { findExceededLimit } from '../../../lib/core/base/json-limits.ts';
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const runs = { numRuns: 500 };

@@ -6,7 +6,7 @@ import { partsOfKey, publicItemKey, storedItemKey } from '../../../lib/core/base
 import { formatItemKey, parseItemKey } from '../../../lib/core/base/json-form.ts';
 import { findJsonLoss } from '../../../lib/core/base/json-loss.ts';
 import type { KeyPart, MapKey } from '../../../lib/core/base/key.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const BYTES_MAX = 1024;

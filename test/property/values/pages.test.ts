@@ -3,7 +3,7 @@ import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { type CursorScope, decodeCursor, encodeCursor } from '../../../lib/core/base/cursor.ts';
 import { json } from '../../../lib/index.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import { CursorKey } from '../../../workers/system/cursor-key.ts';
 import { allPages, checkPages, pageCase } from '../../helpers/cluster/page-cases.ts';
 import { readText } from '../../helpers/project/project-files.ts';

@@ -3,14 +3,14 @@
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import type { Bucket } from '../../../lib/buckets/bucket.ts';
 import {
   type BucketSource,
   type Count,
   Counters,
   mergeCounts,
-} from '../../../lib/client/bucket/counters.ts';
-import type { Resolver } from '../../../lib/client/bucket/options.ts';
+} from '../../../lib/buckets/counters.ts';
+import type { Resolver } from '../../../lib/buckets/options.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { resolvers } from '../../../lib/index.ts';

@@ -1,8 +1,8 @@
 /** Compares bucket scans with a sorted map, for any range, direction and record size. */
 import { fc, testProp } from '@fast-check/ava';
-import type { ScanOptions } from '../../../lib/client/bucket/scan.ts';
+import type { ScanOptions } from '../../../lib/client/scans/scan.ts';
 import type { Key } from '../../../lib/core/base/key.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import '../../helpers/runner/same-cases.ts';
 
 /**

@@ -1,7 +1,7 @@
 /** Tests reads while a full disk leaves a commit pending. The seeds once showed a torn state. */
 import test from 'ava';
 import { RingletError } from '../../../lib/index.ts';
-import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
+import { drawPlan } from '../../../lib/simulator/model-host/plan/draw-plan.ts';
 import { openSmallCluster } from '../../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

@@ -3,7 +3,7 @@
  * time.
  */
 import test from 'ava';
-import { JobQueue, type JobState, jobMetrics } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue, type JobState, jobMetrics } from '../../../lib/adapters/jobs.ts';
 import { listed, never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 /** Opens a queue with one job in each state. Each job's ID is the name of its state. */

@@ -3,8 +3,8 @@
  * receive. These tests use virtual time.
  */
 import test from 'ava';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import type { DispatchRequest, NextResponse } from '../../../lib/jobs/dispatch/protocol.ts';
 import { atEachMoment } from '../../helpers/cluster/interruptions.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';

@@ -1,7 +1,7 @@
 /** Backoff, attempt limits, and what a job stores about its errors. These tests use virtual time. */
 import vm from 'node:vm';
 import test from 'ava';
-import { type JobQueueOptions, NonRetryableError } from '../../../lib/embedding/adapters/jobs.ts';
+import { type JobQueueOptions, NonRetryableError } from '../../../lib/adapters/jobs.ts';
 import { failureOf } from '../../../lib/jobs/failure.ts';
 import { listed, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 

@@ -1,6 +1,6 @@
 /** Tests what becomes of a job that had reached a single replica when its process crashed. */
 import test from 'ava';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { InDoubtFixture } from '../../helpers/cluster/in-doubt-fixture.ts';
 import { listed, range, SimulatedProcess } from '../../helpers/jobs/simulated-process.ts';
 

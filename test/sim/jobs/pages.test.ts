@@ -1,7 +1,7 @@
 /** Pages of jobs while the jobs move between the queue and its dead-letter queue. */
 import test from 'ava';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 test('a job that is revived or canceled while a page is read is on that page', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, partitions: 8 });

@@ -1,7 +1,7 @@
 /** Delayed and recurring jobs, and changes of the wall clock. These tests use virtual time. */
 
 import test from 'ava';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { nextTime } from '../../../lib/jobs/repetition.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';

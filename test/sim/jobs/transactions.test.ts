@@ -1,6 +1,6 @@
 /** Jobs that are added in a transaction with a callback. These tests use virtual time. */
 import test from 'ava';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import type { Transaction } from '../../../lib/index.ts';
 import { serviceCallerOf } from '../../../lib/maps/api/internal.ts';
 import { listed, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';

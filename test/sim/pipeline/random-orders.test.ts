@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import test from 'ava';
 import { isRingletError } from '../../../lib/core/errors.ts';
-import { describeFailure, simulate } from '../../../lib/sim/simulate.ts';
-import type { SimulateScope } from '../../../lib/sim/simulate-options.ts';
-import type { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { describeFailure, simulate } from '../../../lib/simulator/model-host/simulate.ts';
+import type { SimulateScope } from '../../../lib/simulator/model-host/simulate-options.ts';
+import type { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import { upTo } from '../../helpers/isolation/tuned-cluster.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { seed } from '../../helpers/runner/seed.ts';

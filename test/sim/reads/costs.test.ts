@@ -3,7 +3,7 @@ import test from 'ava';
 import type { ReadShortcuts } from '../../../lib/client/read-shortcuts.ts';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 import type { StoredRecord } from '../../../lib/core/store/partition-store.ts';
-import type { ObservedEnvelope } from '../../../lib/sim/world/world.ts';
+import type { ObservedEnvelope } from '../../../lib/simulator/model-host/world/world.ts';
 import { eachRound, keysUpTo, ReadFixture } from '../../helpers/cluster/read-fixture.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 

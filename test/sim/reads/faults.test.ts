@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
-import type { DiskImage, SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
+import type { DiskImage, SimulatedDisk } from '../../../lib/simulator/shared/disk/disk.ts';
 import { a, b, c, nodesOn } from '../../helpers/cluster/on-disks.ts';
 import { eachRound, keysUpTo, ReadFixture, readPaths } from '../../helpers/cluster/read-fixture.ts';
 import type { FixtureOptions } from '../../helpers/cluster/virtual-fixture.ts';

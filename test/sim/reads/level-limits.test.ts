@@ -1,7 +1,7 @@
 /** Tests that the limit of an abstract-level iterator also limits what it requests from the nodes. */
 import test from 'ava';
+import { RingletLevel } from '../../../lib/adapters/level.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
-import { RingletLevel } from '../../../lib/embedding/adapters/level.ts';
 import { keysUpTo, ReadFixture } from '../../helpers/cluster/read-fixture.ts';
 
 const keys = keysUpTo(200);

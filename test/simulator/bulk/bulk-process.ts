@@ -1,6 +1,6 @@
 /** A process or thread in which a workload of the bulk run makes its calls. It opens maps as an application does. */
 
-import { keyAfterPrefix } from '../../../lib/client/bucket/scan.ts';
+import { keyAfterPrefix } from '../../../lib/client/scans/scan.ts';
 import { indexPrefix, type RecordKey } from '../../../lib/core/base/address.ts';
 import { flatten } from '../../../lib/core/base/batches.ts';
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';

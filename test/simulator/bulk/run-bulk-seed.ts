@@ -16,14 +16,17 @@
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
-import type { FaultModel } from '../../../lib/sim/faults/fault-model.ts';
-import { fitPlan, type Plan } from '../../../lib/sim/plan/plan.ts';
-import { memberCountMinOf } from '../../../lib/sim/plan/resize.ts';
-import { RandomFaults } from '../../../lib/sim/random-faults.ts';
-import { RecordedWorld } from '../../../lib/sim/recorded-world.ts';
-import { VirtualTime } from '../../../lib/sim/virtual-time.ts';
-import { joinObservers, type WorldObserver } from '../../../lib/sim/world/observers.ts';
-import { World } from '../../../lib/sim/world/world.ts';
+import type { FaultModel } from '../../../lib/simulator/model-host/faults/fault-model.ts';
+import { fitPlan, type Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
+import { memberCountMinOf } from '../../../lib/simulator/model-host/plan/resize.ts';
+import { RandomFaults } from '../../../lib/simulator/model-host/random-faults.ts';
+import { RecordedWorld } from '../../../lib/simulator/model-host/recorded-world.ts';
+import { VirtualTime } from '../../../lib/simulator/model-host/virtual-time.ts';
+import {
+  joinObservers,
+  type WorldObserver,
+} from '../../../lib/simulator/model-host/world/observers.ts';
+import { World } from '../../../lib/simulator/model-host/world/world.ts';
 import { checkCollected, DEFERRED_CHECKER } from '../checkers/deferred-checker.ts';
 import { itemCacheOf } from '../plan/item-cache.ts';
 import { mapSessionsOf, mapTimeoutOf, queuedSyncMsOf } from '../plan/map-limits.ts';

@@ -2,9 +2,9 @@
 import { Prng } from '../../../lib/core/base/prng.ts';
 import type { HostTime } from '../../../lib/core/base/time.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
-import { RecordedWorld } from '../../../lib/sim/recorded-world.ts';
-import { VirtualTime } from '../../../lib/sim/virtual-time.ts';
-import { World } from '../../../lib/sim/world/world.ts';
+import { RecordedWorld } from '../../../lib/simulator/model-host/recorded-world.ts';
+import { VirtualTime } from '../../../lib/simulator/model-host/virtual-time.ts';
+import { World } from '../../../lib/simulator/model-host/world/world.ts';
 import { DEFERRED_CHECKER } from '../checkers/deferred-checker.ts';
 import type { RunHooks, SeedReport } from '../swarm/run-seed.ts';
 import { SwarmProbe } from '../swarm/swarm-probe.ts';

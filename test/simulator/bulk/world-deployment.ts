@@ -4,8 +4,11 @@ import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { HostTime } from '../../../lib/core/base/time.ts';
 import type { Ring } from '../../../lib/core/ring/ring.ts';
 import { MapMetadata } from '../../../lib/recovery/map-metadata.ts';
-import { isEqualEverywhere, storedKeys } from '../../../lib/sim/world/stored-keys.ts';
-import type { World } from '../../../lib/sim/world/world.ts';
+import {
+  isEqualEverywhere,
+  storedKeys,
+} from '../../../lib/simulator/model-host/world/stored-keys.ts';
+import type { World } from '../../../lib/simulator/model-host/world/world.ts';
 import { Deployment, type NodeFaults } from './deployment.ts';
 import { WorldProcess, type WorldProcessOptions } from './world-process.ts';
 

@@ -11,9 +11,9 @@ import type { OwnItems } from '../../../lib/maps/contract/store/item-access.ts';
 import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
 import type { SequencerEnvironment } from '../../../lib/maps/sequencer/sequencer-parts.ts';
-import { RecordedClient } from '../../../lib/sim/recorded-client.ts';
-import type { RecordedWorld } from '../../../lib/sim/recorded-world.ts';
-import { VoidedFiles } from '../../../lib/sim/world/voided-files.ts';
+import { RecordedClient } from '../../../lib/simulator/model-host/recorded-client.ts';
+import type { RecordedWorld } from '../../../lib/simulator/model-host/recorded-world.ts';
+import { VoidedFiles } from '../../../lib/simulator/model-host/world/voided-files.ts';
 import { BulkProcess } from './bulk-process.ts';
 import { drawPaging, drawRunningCountMax } from './client-limits.ts';
 

@@ -3,8 +3,11 @@
  * (I13). The deadlines of individual requests are checked in `test/simulator/swarm/workload.ts`.
  */
 import { describeAddress } from '../../../lib/core/protocol/describe.ts';
-import { type CheckedRun, waitFor } from '../../../lib/sim/checkers/checked-run.ts';
-import type { World } from '../../../lib/sim/world/world.ts';
+import {
+  type CheckedRun,
+  waitFor,
+} from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import type { World } from '../../../lib/simulator/model-host/world/world.ts';
 
 /** The time within which all requests must complete once the faults are healed. */
 const REQUEST_MS_MAX = 120_000;

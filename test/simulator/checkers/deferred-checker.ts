@@ -9,9 +9,10 @@
  *
  * The histories of I33 and I34 check that reads return the writes of the overlay.
  */
-import { allKeys } from '../../../lib/client/bucket/scan.ts';
+
 import type { Overlay } from '../../../lib/client/overlay.ts';
 import type { SequencedWrite } from '../../../lib/client/request.ts';
+import { allKeys } from '../../../lib/client/scans/scan.ts';
 import {
   type ActorAddress,
   INTENT_PREFIX,
@@ -24,8 +25,8 @@ import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { findItem } from '../../../lib/maps/contract/format/item.ts';
 import { isInRange } from '../../../lib/maps/contract/format/key-ranges.ts';
 import type { WriteListener } from '../../../lib/maps/contract/store/read-observer.ts';
-import type { CommittedPut } from '../../../lib/sim/disk/disk-file.ts';
-import type { World } from '../../../lib/sim/world/world.ts';
+import type { World } from '../../../lib/simulator/model-host/world/world.ts';
+import type { CommittedPut } from '../../../lib/simulator/shared/disk/disk-file.ts';
 
 export const DEFERRED_CHECKER = 'I39 deferred writes';
 

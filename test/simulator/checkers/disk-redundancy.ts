@@ -13,9 +13,9 @@ import { newestSequenceNumber } from '../../../lib/core/clock/sequenced-record.t
 import { decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
 import { describeKey } from '../../../lib/core/protocol/describe.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
-import type { SharedRun } from '../../../lib/sim/checkers/checked-run.ts';
-import { writeNames } from '../../../lib/sim/checkers/timeline.ts';
-import { plannedDiskOf } from '../../../lib/sim/plan/disks.ts';
+import type { SharedRun } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import { writeNames } from '../../../lib/simulator/model-host/checkers/timeline.ts';
+import { plannedDiskOf } from '../../../lib/simulator/model-host/plan/disks.ts';
 import { intendedOn } from './deferred-checker.ts';
 
 /** The acknowledged writes of a key that some nodes lack. */

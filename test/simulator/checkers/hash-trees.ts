@@ -8,8 +8,8 @@ import { replicationFactorOf } from '../../../lib/core/clock/version-set.ts';
 import { describeAddress } from '../../../lib/core/protocol/describe.ts';
 import { HashTree } from '../../../lib/core/store/hash-tree.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
-import type { CheckedRun } from '../../../lib/sim/checkers/checked-run.ts';
-import type { World } from '../../../lib/sim/world/world.ts';
+import type { CheckedRun } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import type { World } from '../../../lib/simulator/model-host/world/world.ts';
 
 const emptyTree = new HashTree();
 

@@ -7,11 +7,11 @@
  *
  * | | Invariant | When | Checker |
  * | --- | --- | --- | --- |
- * | I1 | No acknowledged write is lost. | after recovery | `lib/sim/checkers/oracle.ts`, `test/simulator/swarm/map-writes.ts` |
- * | I2 | No value that an acknowledged write superseded is resurrected. | after recovery | `lib/sim/checkers/oracle.ts` |
+ * | I1 | No acknowledged write is lost. | after recovery | `lib/simulator/model-host/checkers/oracle.ts`, `test/simulator/swarm/map-writes.ts` |
+ * | I2 | No value that an acknowledged write superseded is resurrected. | after recovery | `lib/simulator/model-host/checkers/oracle.ts` |
  * | I3 | A read returns only values that were written, byte for byte. | always | same as above |
- * | I4 | All replica nodes of a key store identical bytes, no other node stores the key, and no hint remains. | after recovery | `lib/sim/checkers/convergence.ts` |
- * | I5 | Siblings are concurrent. | always | `lib/sim/checkers/oracle.ts` |
+ * | I4 | All replica nodes of a key store identical bytes, no other node stores the key, and no hint remains. | after recovery | `lib/simulator/model-host/checkers/convergence.ts` |
+ * | I5 | Siblings are concurrent. | always | `lib/simulator/model-host/checkers/oracle.ts` |
  * | I6 | A dot is never reused for another write. | always | same as above |
  * | I7 | Sessions provide read-your-writes and monotonic reads. | always | same as above |
  * | I8 | With strict quorums and R + W > N, a get or scan sees every write acknowledged before it began. For local quorums, this holds within a zone. | always | same as above |
@@ -24,7 +24,7 @@
  * | I15 | Every partition has as many distinct replica nodes as possible, and all members agree on the ring of an epoch. | always | `test/simulator/checkers/ring-agreement.ts` |
  * | I16 | The same seed gives the same run. | in a sample of seeds | `test/simulator/swarm/determinism.ts` |
  * | I17 | Surviving nodes serve every key for which they can form a quorum. | after most nodes have failed | `test/simulator/swarm/liveness.ts` |
- * | I18 | A write that failed with a definite error was not applied on any node. | always | `lib/sim/checkers/oracle.ts` |
+ * | I18 | A write that failed with a definite error was not applied on any node. | always | `lib/simulator/model-host/checkers/oracle.ts` |
  * | I21 | Requests complete promptly if one node is isolated and the others form a quorum. | after recovery | `test/simulator/swarm/isolated-node.ts` |
  * | I24 | A disk that the host considers safe to lose never holds the sole replica of an acknowledged write. | always | `test/simulator/checkers/disk-redundancy.ts` |
  * | I25 | Zone latency alone causes no hint, hedged request, failover or suspicion of a peer. | without faults | `test/simulator/swarm/healthy-zones.ts` |
@@ -46,11 +46,14 @@
 import { isBucketKey } from '../../../lib/core/base/address.ts';
 import { decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
-import type { CheckedRun } from '../../../lib/sim/checkers/checked-run.ts';
-import { Convergence, mergeReplicas } from '../../../lib/sim/checkers/convergence.ts';
-import type { CommittedPut } from '../../../lib/sim/disk/disk-file.ts';
-import type { LocatedKey } from '../../../lib/sim/plan/buckets.ts';
-import type { ObservedEnvelope } from '../../../lib/sim/world/world.ts';
+import type { CheckedRun } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import {
+  Convergence,
+  mergeReplicas,
+} from '../../../lib/simulator/model-host/checkers/convergence.ts';
+import type { LocatedKey } from '../../../lib/simulator/model-host/plan/buckets.ts';
+import type { ObservedEnvelope } from '../../../lib/simulator/model-host/world/world.ts';
+import type { CommittedPut } from '../../../lib/simulator/shared/disk/disk-file.ts';
 import { awaitRequests, checkNothingPending } from './deadlines.ts';
 import { checkDiskRedundancy } from './disk-redundancy.ts';
 import { checkHashTrees } from './hash-trees.ts';

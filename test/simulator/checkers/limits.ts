@@ -3,7 +3,7 @@
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { describeAddress } from '../../../lib/core/protocol/describe.ts';
-import type { CheckedRun } from '../../../lib/sim/checkers/checked-run.ts';
+import type { CheckedRun } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
 
 export function checkLimits({ world, report }: CheckedRun): void {
   const { limits } = world.config;

@@ -21,10 +21,13 @@ import { descends } from '../../../lib/core/clock/version-vector.ts';
 import { describe, describeAddress } from '../../../lib/core/protocol/describe.ts';
 import type { ReplicaPut, ReplicaWrite } from '../../../lib/core/protocol/messages.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
-import { type CheckedRun, waitFor } from '../../../lib/sim/checkers/checked-run.ts';
-import { isTombstone } from '../../../lib/sim/checkers/convergence.ts';
-import type { CommittedPut } from '../../../lib/sim/disk/disk-file.ts';
-import type { LocatedKey } from '../../../lib/sim/plan/buckets.ts';
+import {
+  type CheckedRun,
+  waitFor,
+} from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import { isTombstone } from '../../../lib/simulator/model-host/checkers/convergence.ts';
+import type { LocatedKey } from '../../../lib/simulator/model-host/plan/buckets.ts';
+import type { CommittedPut } from '../../../lib/simulator/shared/disk/disk-file.ts';
 import { awaitCoordinatorCleanup, pendingCount } from './deadlines.ts';
 
 /**

@@ -6,7 +6,10 @@
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 import { describeAddress } from '../../../lib/core/protocol/describe.ts';
 import type { Ring } from '../../../lib/core/ring/ring.ts';
-import { type CheckedRun, waitFor } from '../../../lib/sim/checkers/checked-run.ts';
+import {
+  type CheckedRun,
+  waitFor,
+} from '../../../lib/simulator/model-host/checkers/checked-run.ts';
 
 /**
  * After the faults are healed, a membership change must complete within this time, plus allowances

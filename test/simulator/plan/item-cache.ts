@@ -1,6 +1,6 @@
 /** Translates a plan into the cache settings of a sequencer. */
 import type { SequencerEnvironment } from '../../../lib/maps/sequencer/sequencer-parts.ts';
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 
 /** This timeout is short enough for an overflowing cache to be released during a run. */
 const IDLE_MS = 200;

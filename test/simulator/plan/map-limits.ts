@@ -1,5 +1,5 @@
 /** Derives the constraints on the calls of maps from the limits and the zones of a plan. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 
 /** The number of items that the main run writes. */
 export const ITEM_COUNT = 4;

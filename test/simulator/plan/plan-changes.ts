@@ -7,8 +7,12 @@
  */
 import { suggestion } from '../../../lib/core/base/suggestion.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
-import { type FaultKind, faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
+import { drawPlan } from '../../../lib/simulator/model-host/plan/draw-plan.ts';
+import {
+  type FaultKind,
+  faultKinds,
+  type Plan,
+} from '../../../lib/simulator/model-host/plan/plan.ts';
 
 /** Overrides for the plan that a seed generates. */
 export interface PlanChanges {

@@ -3,8 +3,8 @@
  * at every step, so that a report can name the first step at which they diverged.
  */
 
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
-import type { World } from '../../../lib/sim/world/world.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
+import type { World } from '../../../lib/simulator/model-host/world/world.ts';
 import { type RunHooks, runSeed, type SeedReport, type Violation } from './run-seed.ts';
 
 /**

@@ -12,12 +12,12 @@ import type { RingletError } from '../../../lib/core/errors.ts';
 import { describeKey } from '../../../lib/core/protocol/describe.ts';
 import { MessageKind, type PageRequest } from '../../../lib/core/protocol/messages.ts';
 import type { DirectPage } from '../../../lib/core/scan/compare-rows.ts';
-import type { SharedRun } from '../../../lib/sim/checkers/checked-run.ts';
-import type { LocatedKey } from '../../../lib/sim/plan/buckets.ts';
-import { clusterOptionsOf } from '../../../lib/sim/plan/plan.ts';
-import { zoneOptionsOf } from '../../../lib/sim/plan/zones.ts';
-import { areReplicasEqual } from '../../../lib/sim/world/stored-keys.ts';
-import { type ObservedEnvelope, World } from '../../../lib/sim/world/world.ts';
+import type { SharedRun } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import type { LocatedKey } from '../../../lib/simulator/model-host/plan/buckets.ts';
+import { clusterOptionsOf } from '../../../lib/simulator/model-host/plan/plan.ts';
+import { zoneOptionsOf } from '../../../lib/simulator/model-host/plan/zones.ts';
+import { areReplicasEqual } from '../../../lib/simulator/model-host/world/stored-keys.ts';
+import { type ObservedEnvelope, World } from '../../../lib/simulator/model-host/world/world.ts';
 
 const KEY_COUNT_MAX = 4;
 const TIMEOUT_MS = 1_200;

@@ -12,10 +12,14 @@ import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
 import { describeAddress, describeKey } from '../../../lib/core/protocol/describe.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
-import type { SharedRun } from '../../../lib/sim/checkers/checked-run.ts';
-import { type LocatedKey, neededCountOf, votersOf } from '../../../lib/sim/plan/buckets.ts';
-import { hasDisks } from '../../../lib/sim/plan/disks.ts';
-import type { World } from '../../../lib/sim/world/world.ts';
+import type { SharedRun } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import {
+  type LocatedKey,
+  neededCountOf,
+  votersOf,
+} from '../../../lib/simulator/model-host/plan/buckets.ts';
+import { hasDisks } from '../../../lib/simulator/model-host/plan/disks.ts';
+import type { World } from '../../../lib/simulator/model-host/world/world.ts';
 import type { Workload } from './workload.ts';
 
 /** The state that the final phases of a run share, after the last round of faults. */

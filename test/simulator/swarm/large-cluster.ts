@@ -12,8 +12,8 @@ import { equalBytes } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { encodeRing } from '../../../lib/core/ring/membership-codec.ts';
 import type { ChangeRequest } from '../../../lib/core/ring/ring-change.ts';
-import { type SharedRun, waitFor } from '../../../lib/sim/checkers/checked-run.ts';
-import { World } from '../../../lib/sim/world/world.ts';
+import { type SharedRun, waitFor } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import { World } from '../../../lib/simulator/model-host/world/world.ts';
 import { checkWritableSides, type LargeRun } from './writable-sides.ts';
 
 /** This allows for the longest idle time before a probe, `downMs`, and the polls of an idle node. */

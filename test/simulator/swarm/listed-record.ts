@@ -3,8 +3,8 @@
  * gets, so a scan must either fail or return what a get may return (I3, I8).
  */
 
-import { keyAfterPrefix } from '../../../lib/client/bucket/scan.ts';
 import type { Client, RequestSettings, ScanResult } from '../../../lib/client/client.ts';
+import { keyAfterPrefix } from '../../../lib/client/scans/scan.ts';
 import {
   keyAfter,
   keyOrders,

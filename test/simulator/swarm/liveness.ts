@@ -13,8 +13,12 @@ import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
 import { describeAddress, describeKey } from '../../../lib/core/protocol/describe.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
-import { type LocatedKey, neededCountOf, votersOf } from '../../../lib/sim/plan/buckets.ts';
-import type { World } from '../../../lib/sim/world/world.ts';
+import {
+  type LocatedKey,
+  neededCountOf,
+  votersOf,
+} from '../../../lib/simulator/model-host/plan/buckets.ts';
+import type { World } from '../../../lib/simulator/model-host/world/world.ts';
 import type { FinalPhase } from './isolated-node.ts';
 
 /** The virtual time within which a key must be read and written successfully. */

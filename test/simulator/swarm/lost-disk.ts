@@ -4,8 +4,8 @@
  * available. With exactly two disks, this applies regardless of their quorums.
  */
 import { allPartitions, type PartitionId } from '../../../lib/core/base/address.ts';
-import { waitFor } from '../../../lib/sim/checkers/checked-run.ts';
-import { plannedDiskOf } from '../../../lib/sim/plan/disks.ts';
+import { waitFor } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import { plannedDiskOf } from '../../../lib/simulator/model-host/plan/disks.ts';
 import { checkServed, isServable, type LivenessOptions } from './liveness.ts';
 import type { MapWrites } from './map-writes.ts';
 

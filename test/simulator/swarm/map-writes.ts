@@ -22,8 +22,11 @@ import { partitionOf, type Ring } from '../../../lib/core/ring/ring.ts';
 import type { ItemLocation } from '../../../lib/maps/contract/format/item.ts';
 import { majorityOf } from '../../../lib/maps/contract/format/quorum.ts';
 import type { Sequencer } from '../../../lib/maps/sequencer/sequencer.ts';
-import { type SharedRun, waitFor } from '../../../lib/sim/checkers/checked-run.ts';
-import { hasExpirySteps, ITEM_TTL_MS } from '../../../lib/sim/faults/process-faults.ts';
+import { type SharedRun, waitFor } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import {
+  hasExpirySteps,
+  ITEM_TTL_MS,
+} from '../../../lib/simulator/model-host/faults/process-faults.ts';
 import { ITEM_COUNT, mapSessionsOf, mapTimeoutOf } from '../plan/map-limits.ts';
 import { openSequencer } from './open-sequencer.ts';
 

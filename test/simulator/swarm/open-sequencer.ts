@@ -1,8 +1,8 @@
 /** Starts a sequencer on a world's first client, for a run that uses no promises. */
 import { sleepOf } from '../../../lib/core/base/time.ts';
 import { Sequencer } from '../../../lib/maps/sequencer/sequencer.ts';
-import type { SharedRun } from '../../../lib/sim/checkers/checked-run.ts';
-import { VoidedFiles } from '../../../lib/sim/world/voided-files.ts';
+import type { SharedRun } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import { VoidedFiles } from '../../../lib/simulator/model-host/world/voided-files.ts';
 import { itemCacheOf } from '../plan/item-cache.ts';
 
 export function openSequencer({

@@ -8,7 +8,7 @@
  * A run has three phases:
  *
  * 1. **Safety.** Sessions read and write (`workload.ts`) while the nemesis injects faults
- *    (`lib/sim/faults/`). The invariants that must hold despite faults are checked continuously: no
+ *    (`lib/simulator/model-host/faults/`). The invariants that must hold despite faults are checked continuously: no
  *    value is invented, requests complete, and limits are respected.
  * 2. **Recovery.** All faults are healed, and the nodes repair their replicas on their own. The
  *    replicas must converge, and no acknowledged write may be lost. If nodes stay down because too
@@ -23,7 +23,7 @@
  * with outages of a minority in a separate cluster (`availability/`). A plan with more than nine nodes
  * also checks failure detection and gossip in a large cluster (`large-cluster.ts`).
  *
- * The oracle and the other checkers are in `lib/sim/checkers/`.
+ * The oracle and the other checkers are in `lib/simulator/model-host/checkers/`.
  *
  * Invariant: a run depends only on its plan. Hooks do not affect it.
  */
@@ -34,27 +34,41 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
 import { describeAddress, describeKey } from '../../../lib/core/protocol/describe.ts';
 import { partitionOfHash } from '../../../lib/core/ring/ring.ts';
-import { DotBinder } from '../../../lib/sim/checkers/dot-binder.ts';
-import { Oracle } from '../../../lib/sim/checkers/oracle.ts';
-import { FaultModel, type PartitionReplicas } from '../../../lib/sim/faults/fault-model.ts';
-import { linkSettingsOf } from '../../../lib/sim/faults/link-faults.ts';
-import { Nemesis } from '../../../lib/sim/faults/nemesis.ts';
-import { isRingKind } from '../../../lib/sim/faults/ring-faults.ts';
-import { diskModelOf, SharedDiskFaults } from '../../../lib/sim/faults/shared-disk-faults.ts';
-import { type LocatedKey, type PlannedKey, planKeys } from '../../../lib/sim/plan/buckets.ts';
-import { hasDisks, nodesOnDisksOf } from '../../../lib/sim/plan/disks.ts';
-import { clusterOptionsOf, type FaultKind, type Plan } from '../../../lib/sim/plan/plan.ts';
-import { memberCountMinOf } from '../../../lib/sim/plan/resize.ts';
-import { zoneOptionsOf } from '../../../lib/sim/plan/zones.ts';
-import { withForbiddenGlobals } from '../../../lib/sim/world/forbidden-globals.ts';
-import { joinObservers } from '../../../lib/sim/world/observers.ts';
-import { schedulerOf } from '../../../lib/sim/world/planned-scheduler.ts';
+import { DotBinder } from '../../../lib/simulator/model-host/checkers/dot-binder.ts';
+import { Oracle } from '../../../lib/simulator/model-host/checkers/oracle.ts';
+import {
+  FaultModel,
+  type PartitionReplicas,
+} from '../../../lib/simulator/model-host/faults/fault-model.ts';
+import { linkSettingsOf } from '../../../lib/simulator/model-host/faults/link-faults.ts';
+import { Nemesis } from '../../../lib/simulator/model-host/faults/nemesis.ts';
+import { isRingKind } from '../../../lib/simulator/model-host/faults/ring-faults.ts';
+import {
+  diskModelOf,
+  SharedDiskFaults,
+} from '../../../lib/simulator/model-host/faults/shared-disk-faults.ts';
+import {
+  type LocatedKey,
+  type PlannedKey,
+  planKeys,
+} from '../../../lib/simulator/model-host/plan/buckets.ts';
+import { hasDisks, nodesOnDisksOf } from '../../../lib/simulator/model-host/plan/disks.ts';
+import {
+  clusterOptionsOf,
+  type FaultKind,
+  type Plan,
+} from '../../../lib/simulator/model-host/plan/plan.ts';
+import { memberCountMinOf } from '../../../lib/simulator/model-host/plan/resize.ts';
+import { zoneOptionsOf } from '../../../lib/simulator/model-host/plan/zones.ts';
+import { withForbiddenGlobals } from '../../../lib/simulator/model-host/world/forbidden-globals.ts';
+import { joinObservers } from '../../../lib/simulator/model-host/world/observers.ts';
+import { schedulerOf } from '../../../lib/simulator/model-host/world/planned-scheduler.ts';
 import {
   type NodeEvent,
   World,
   type WorldObserver,
   type WorldOptions,
-} from '../../../lib/sim/world/world.ts';
+} from '../../../lib/simulator/model-host/world/world.ts';
 import { Invariants } from '../checkers/invariants.ts';
 import { mapSessionsOf } from '../plan/map-limits.ts';
 import { checkAvailability } from './availability/availability.ts';

@@ -13,8 +13,8 @@
  */
 
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
-import { faultKinds, fitPlan, type Plan } from '../../../lib/sim/plan/plan.ts';
-import { type Move as ShrinkMove, shrinkSteps } from '../../../lib/sim/shrinker.ts';
+import { faultKinds, fitPlan, type Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
+import { type Move as ShrinkMove, shrinkSteps } from '../../../lib/simulator/shared/shrinker.ts';
 import type { Violation } from './run-seed.ts';
 
 /** The progress of shrinking after a run. */

@@ -35,10 +35,14 @@ import { EMPTY_VECTOR, type VersionVector } from '../../../lib/core/clock/versio
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
 import { drawExponential } from '../../../lib/core/network/latency.ts';
 import { describeKey } from '../../../lib/core/protocol/describe.ts';
-import type { SharedRun } from '../../../lib/sim/checkers/checked-run.ts';
-import type { DotBinder } from '../../../lib/sim/checkers/dot-binder.ts';
-import type { Read, Write } from '../../../lib/sim/checkers/oracle.ts';
-import { isQuorumRead, type LocatedKey, votersOf } from '../../../lib/sim/plan/buckets.ts';
+import type { SharedRun } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
+import type { DotBinder } from '../../../lib/simulator/model-host/checkers/dot-binder.ts';
+import type { Read, Write } from '../../../lib/simulator/model-host/checkers/oracle.ts';
+import {
+  isQuorumRead,
+  type LocatedKey,
+  votersOf,
+} from '../../../lib/simulator/model-host/plan/buckets.ts';
 import { listedRecord } from './listed-record.ts';
 
 interface WorkloadOptions extends SharedRun {

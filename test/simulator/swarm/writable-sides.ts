@@ -13,7 +13,7 @@ import type { Prng } from '../../../lib/core/base/prng.ts';
 import { defaultReplication } from '../../../lib/core/config/replication.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
 import { partitionOfHash } from '../../../lib/core/ring/ring.ts';
-import type { SharedRun } from '../../../lib/sim/checkers/checked-run.ts';
+import type { SharedRun } from '../../../lib/simulator/model-host/checkers/checked-run.ts';
 
 /** A world without faults, with the default timers and limits. */
 export type LargeRun = Pick<SharedRun, 'world' | 'report' | 'isOver'> & { readonly random: Prng };

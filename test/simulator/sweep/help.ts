@@ -1,6 +1,6 @@
 /** The reference section of the suite's help, which lists fault types, plan fields, output fields and exit statuses. */
 
-import { faultKinds } from '../../../lib/sim/plan/plan.ts';
+import { faultKinds } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { exitStatuses } from '../../../lib/terminal/help-format.ts';
 import { FULL_SWEEP_SEED_COUNT } from '../swarm/sometimes.ts';
 import { wrapWords } from './report.ts';
@@ -15,7 +15,7 @@ machine.
 Each seed ends with a short run of updateMany and drop on a separate cluster.
 --trace includes that run, but --shrink and --break-at-step do not.
 
---off can disable these fault types, which lib/sim/plan/plan.ts describes, or "all":
+--off can disable these fault types, which lib/simulator/model-host/plan/plan.ts describes, or "all":
 ${wrapWords(faultKinds, '  ').join('\n')}
 
 Main plan fields that --set can override:
@@ -30,7 +30,7 @@ Main plan fields that --set can override:
   faults=loss,crash    fault types that can be injected
   faultsPerSecond=2    rate at which faults are injected
 A run with --seed prints every field of its plan. The type Plan in
-lib/sim/plan/plan.ts explains them all.
+lib/simulator/model-host/plan/plan.ts explains them all.
 
 Main fields in the output of --seeds with --json:
   failures               Number of failed runs.

@@ -7,9 +7,9 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
-import { joinObservers } from '../../../lib/sim/world/observers.ts';
-import { createTraceFilter, MessageTrace } from '../../../lib/sim/world/trace.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
+import { joinObservers } from '../../../lib/simulator/model-host/world/observers.ts';
+import { createTraceFilter, MessageTrace } from '../../../lib/simulator/model-host/world/trace.ts';
 import type { World } from '../../../lib/simulator.ts';
 import { ExitStatus, restoreDefaultSignalHandling } from '../../../lib/terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from '../../../lib/terminal/output.ts';

@@ -3,7 +3,7 @@
  * failure.
  */
 
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import type { FaultKind } from '../../../lib/simulator.ts';
 import { faultKinds } from '../../../lib/simulator.ts';
 import { formatCount, type Output, round } from '../../../lib/terminal/output.ts';

@@ -5,10 +5,10 @@
  * runs it.
  */
 import { Piscina } from 'piscina';
-import { RunTimeouts } from '../../../lib/cli/seed-runner/run-timeouts.ts';
 import { inParallel } from '../../../lib/core/base/parallel.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { RunTimeouts } from '../../../lib/search/run-timeouts.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { ExitStatus, InputError } from '../../../lib/terminal/exit.ts';
 import {
   formatCount,

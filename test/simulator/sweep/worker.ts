@@ -7,7 +7,7 @@
  * end.
  */
 
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { BULK_CHECKER } from '../bulk/play-workload.ts';
 import { runBulkSeed } from '../bulk/run-bulk-seed.ts';
 import { runSeedTwice } from '../swarm/determinism.ts';

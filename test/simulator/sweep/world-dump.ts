@@ -6,8 +6,12 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { describeRecord } from '../../../lib/core/protocol/describe.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
-import { describeAddress, describeKey, type ObservedEnvelope } from '../../../lib/sim/internal.ts';
-import type { WorldObserver } from '../../../lib/sim/world/world.ts';
+import {
+  describeAddress,
+  describeKey,
+  type ObservedEnvelope,
+} from '../../../lib/simulator/internal.ts';
+import type { WorldObserver } from '../../../lib/simulator/model-host/world/world.ts';
 import type { World } from '../../../lib/simulator.ts';
 import { formatTable } from '../../../lib/terminal/output.ts';
 

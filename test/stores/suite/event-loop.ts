@@ -1,6 +1,6 @@
 /** A loop of awaited calls lets timers run, even if no call needs a message. */
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { RingletStore } from '../../../lib/embedding/adapters/keyv.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { RingletStore } from '../../../lib/adapters/keyv.ts';
 import { Cluster, type ClusterMap } from '../../../lib/index.ts';
 import type { Suite } from './fixture.ts';
 

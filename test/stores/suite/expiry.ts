@@ -1,6 +1,6 @@
 /** Tests item expiry on the real clock. No test relies on a short-lived item still existing. */
 import { deserialize, serialize } from 'node:v8';
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { structured } from '../../../lib/adapters/structured.ts';
 import { type Codec, json, withExpiry } from '../../../lib/index.ts';
 import { JobQueue } from '../../../lib/jobs/job-queue.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

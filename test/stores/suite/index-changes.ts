@@ -1,8 +1,8 @@
 /** Tests indexes that are declared on a map with existing items, failed indexes, and removals. */
 
 import { Prng } from '../../../lib/core/base/prng.ts';
+import { itemCodec } from '../../../lib/emulators/dynamo/tables/item-codec.ts';
 import { json, string } from '../../../lib/index.ts';
-import { itemCodec } from '../../../lib/testing/serve/dynamo/tables/item-codec.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { shareQueueName } from '../../helpers/store/shared-queue-name.ts';

@@ -1,5 +1,5 @@
 /** Tests queries on indexes that were declared before the map's first item was written. */
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { structured } from '../../../lib/adapters/structured.ts';
 import { bytes, type ClusterMap, type IndexQuery, string } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

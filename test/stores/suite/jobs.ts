@@ -1,11 +1,7 @@
 /** `ringlet/jobs` on every kind of store. The job queue uses only maps and transactions. */
 
+import { type JobHandler, JobQueue, NonRetryableError } from '../../../lib/adapters/jobs.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
-import {
-  type JobHandler,
-  JobQueue,
-  NonRetryableError,
-} from '../../../lib/embedding/adapters/jobs.ts';
 import type { Cluster, Transaction } from '../../../lib/index.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

@@ -1,6 +1,6 @@
 /** Tests the pagination of maps, groups, indexes and job queues with cursors. */
 import fc from 'fast-check';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { allPages, checkPages, pageCase } from '../../helpers/cluster/page-cases.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import '../../helpers/runner/same-cases.ts';

@@ -1,6 +1,6 @@
 /** A job queue and a map cannot take each other's name. If they already share one, neither deletes the other's data. */
 
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { shareQueueName } from '../../helpers/store/shared-queue-name.ts';
 import { invalid, type Suite, suspicious } from './fixture.ts';

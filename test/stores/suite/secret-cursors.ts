@@ -1,5 +1,5 @@
 /** Tests that no cursor reveals its position, and that another client of the store accepts it. */
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { type Suite, upTo } from './fixture.ts';
 
 function reveals(cursor: string | null): boolean {

@@ -5,7 +5,7 @@ import type { ExecutionContext } from 'ava';
 import { backup } from '../../../lib/cli/backup.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
-import { inspectNode, surveyDirectory } from '../../../workers/inspect/inspect.ts';
+import { inspectNode, surveyDirectory } from '../../../workers/storage/inspect/inspect.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

@@ -5,8 +5,8 @@ import { setTimeout } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { InDoubtWrites } from '../../../lib/maps/sequencer/recovery/in-doubt-writes.ts';
-import { verifyCopies } from '../../../workers/backup/writer/backup-verifier.ts';
-import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
+import { verifyCopies } from '../../../workers/storage/backup/writer/backup-verifier.ts';
+import { storeFilesIn } from '../../../workers/storage/directory/directory-names.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 

@@ -13,7 +13,7 @@ import {
   type DirectoryReport,
   inspectNode,
   surveyDirectory,
-} from '../../../workers/inspect/inspect.ts';
+} from '../../../workers/storage/inspect/inspect.ts';
 import {
   eagerOptions,
   openThreads,

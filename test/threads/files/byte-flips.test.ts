@@ -5,8 +5,8 @@
 import fs from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { coversKey, readGaps } from '../../../lib/core/store/gaps.ts';
-import { openNodeStore } from '../../../workers/store/open-store.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
+import { openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-file.ts';
 import { runFlips } from '../../helpers/flips/byte-flips.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

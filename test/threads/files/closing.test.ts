@@ -2,9 +2,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { type CloseProgress, Cluster } from '../../../lib/index.ts';
-import { findCluster } from '../../../workers/directory/cluster-file.ts';
-import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
-import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
+import { findCluster } from '../../../workers/storage/directory/cluster-file.ts';
+import { storeFilesIn } from '../../../workers/storage/directory/directory-names.ts';
+import { HighWaterMarkFile } from '../../../workers/storage/store/high-water-mark.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

@@ -6,7 +6,7 @@ import { inspect } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import test from 'ava';
 import { Cluster, type MapStore } from '../../../lib/index.ts';
-import { findCluster, writeCluster } from '../../../workers/directory/cluster-file.ts';
+import { findCluster, writeCluster } from '../../../workers/storage/directory/cluster-file.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

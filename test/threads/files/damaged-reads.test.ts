@@ -4,7 +4,7 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-format.ts';
 import { requestsAlone } from '../../helpers/cluster/request-checks.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

@@ -14,7 +14,7 @@ import {
 } from '../../../lib/maps/sequencer/recovery/fences/fence.ts';
 import { decodeMark } from '../../../lib/maps/sequencer/recovery/fences/settled-mark.ts';
 import { InDoubtWrites } from '../../../lib/maps/sequencer/recovery/in-doubt-writes.ts';
-import { listVoidedFiles } from '../../../workers/directory/voided-files.ts';
+import { listVoidedFiles } from '../../../workers/storage/directory/voided-files.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { readText } from '../../helpers/project/project-files.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

@@ -6,9 +6,9 @@ import fs from 'node:fs';
 import test from 'ava';
 import { spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import { string } from '../../../lib/index.ts';
-import { markPathIn, storePathIn } from '../../../workers/directory/directory-names.ts';
-import { openNodeStore } from '../../../workers/store/open-store.ts';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { markPathIn, storePathIn } from '../../../workers/storage/directory/directory-names.ts';
+import { openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
 import {
   addressOf,
   eagerOptions,

@@ -7,7 +7,7 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import type { Cluster, RingPlan } from '../../../lib/index.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-file.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import test from '../../helpers/runner/serial.ts';
 

@@ -7,7 +7,7 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, string } from '../../../lib/index.ts';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
 import test from '../../helpers/runner/serial.ts';
 import { neverIdle } from '../../helpers/store/never-idle.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';

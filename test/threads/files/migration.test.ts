@@ -8,12 +8,12 @@ import { Cluster, type ClusterOptions, type MigrationProgress } from '../../../l
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { type SourceOptions, useOrCopy } from '../../../lib/terminal/use-or-copy.ts';
 import { withCluster } from '../../../lib/terminal/with-cluster.ts';
-import { BackupCopy } from '../../../workers/backup/follow/backup-copy.ts';
-import { writeManifest } from '../../../workers/backup/follow/copy-manifest.ts';
-import { inspectNode, surveyDirectory } from '../../../workers/inspect/inspect.ts';
-import { finalizeCopy } from '../../../workers/store/store-backup.ts';
-import { hasOlderFormat } from '../../../workers/store/store-file.ts';
-import { tableSuffixes } from '../../../workers/wal/file-names.ts';
+import { BackupCopy } from '../../../workers/storage/backup/follow/backup-copy.ts';
+import { writeManifest } from '../../../workers/storage/backup/follow/copy-manifest.ts';
+import { inspectNode, surveyDirectory } from '../../../workers/storage/inspect/inspect.ts';
+import { finalizeCopy } from '../../../workers/storage/store/store-backup.ts';
+import { hasOlderFormat } from '../../../workers/storage/store/store-file.ts';
+import { tableSuffixes } from '../../../workers/storage/wal/file-names.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import {
   archivedItems,

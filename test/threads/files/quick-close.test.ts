@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { type CloseProgress, Cluster } from '../../../lib/index.ts';
-import { hasLogs } from '../../../workers/wal/write-ahead-log.ts';
+import { hasLogs } from '../../../workers/storage/wal/write-ahead-log.ts';
 import { runBriefly, runCommand } from '../../helpers/command/command.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

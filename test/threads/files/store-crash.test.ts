@@ -13,7 +13,7 @@ import { binaryStringOf } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import type { Durability } from '../../../lib/core/config/durability.ts';
 import { spaceNames } from '../../../lib/core/store/keyspace-id.ts';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/storage/store/open-store.ts';
 import {
   crashLimits,
   partitionCount,

@@ -14,8 +14,8 @@ import {
 } from '../../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
 import { string } from '../../../lib/index.ts';
-import { markPathIn, storePathIn } from '../../../workers/directory/directory-names.ts';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import { markPathIn, storePathIn } from '../../../workers/storage/directory/directory-names.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/storage/store/open-store.ts';
 import { keysOf, openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { patient } from '../../helpers/store/several-folders.ts';

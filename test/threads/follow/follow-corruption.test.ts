@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { readUnrepairedNodes } from '../../../workers/backup/writer/backup-loss.ts';
+import { readUnrepairedNodes } from '../../../workers/storage/backup/writer/backup-loss.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import test from '../../helpers/runner/serial.ts';
 import {

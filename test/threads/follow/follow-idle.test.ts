@@ -1,10 +1,10 @@
 /** A continuous backup of a cluster that has truncated its logs while it was idle. */
 import fs from 'node:fs';
-import { CopiedStore } from '../../../workers/backup/follow/copied-store.ts';
-import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
-import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
-import { finalizeCopy } from '../../../workers/store/store-backup.ts';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { CopiedStore } from '../../../workers/storage/backup/follow/copied-store.ts';
+import { storeFilesIn } from '../../../workers/storage/directory/directory-names.ts';
+import { HighWaterMarkFile } from '../../../workers/storage/store/high-water-mark.ts';
+import { finalizeCopy } from '../../../workers/storage/store/store-backup.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';

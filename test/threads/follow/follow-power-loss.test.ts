@@ -2,12 +2,12 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { lossOf, type StoreLoss } from '../../../lib/core/store/opening.ts';
-import { BackupCopy } from '../../../workers/backup/follow/backup-copy.ts';
-import { findCluster } from '../../../workers/directory/cluster-file.ts';
-import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
-import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
-import { type NodeStoreOptions, openNodeStore } from '../../../workers/store/open-store.ts';
-import { finalizeCopy } from '../../../workers/store/store-backup.ts';
+import { BackupCopy } from '../../../workers/storage/backup/follow/backup-copy.ts';
+import { findCluster } from '../../../workers/storage/directory/cluster-file.ts';
+import { storeFilesIn } from '../../../workers/storage/directory/directory-names.ts';
+import { HighWaterMarkFile } from '../../../workers/storage/store/high-water-mark.ts';
+import { type NodeStoreOptions, openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { finalizeCopy } from '../../../workers/storage/store/store-backup.ts';
 import { readBootId } from '../../../workers/system/boot-id.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import test from '../../helpers/runner/serial.ts';

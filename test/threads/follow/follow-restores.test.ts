@@ -4,7 +4,7 @@ import path from 'node:path';
 import test from 'ava';
 import { backup } from '../../../lib/cli/backup.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
-import { lockBackupCopy } from '../../../workers/backup/follow/backup-copy.ts';
+import { lockBackupCopy } from '../../../workers/storage/backup/follow/backup-copy.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';
 

@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { inspectNode, surveyDirectory } from '../../../workers/inspect/inspect.ts';
+import { inspectNode, surveyDirectory } from '../../../workers/storage/inspect/inspect.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';

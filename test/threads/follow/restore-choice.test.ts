@@ -5,7 +5,7 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { RestorePoints } from '../../../lib/cli/continuous-backup/restore-points.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { nextBackupPath } from '../../../workers/backup/writer/backup-retention.ts';
+import { nextBackupPath } from '../../../workers/storage/backup/writer/backup-retention.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { BackupCopy } from '../../../workers/backup/follow/backup-copy.ts';
+import { BackupCopy } from '../../../workers/storage/backup/follow/backup-copy.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -3,7 +3,7 @@ import {
   NodeLoad,
   sampleNodes,
   setNodeCapacity,
-} from '../../../lib/benchmarking/engine/workloads/probes/node-load.ts';
+} from '../../../lib/benchmarking/workloads/probes/node-load.ts';
 import { type Cluster, string } from '../../../lib/index.ts';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

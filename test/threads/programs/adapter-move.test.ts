@@ -1,7 +1,7 @@
 /** The Keyv and abstract-level adapters move the values that release 0.11.0 has stored in buckets to maps. */
 import type { ExecutionContext } from 'ava';
-import { RingletStore } from '../../../lib/embedding/adapters/keyv.ts';
-import { RingletLevel } from '../../../lib/embedding/adapters/level.ts';
+import { RingletStore } from '../../../lib/adapters/keyv.ts';
+import { RingletLevel } from '../../../lib/adapters/level.ts';
 import { Cluster, connect, json, string } from '../../../lib/index.ts';
 import {
   archivedKeyvValues,
@@ -184,7 +184,7 @@ async function moveAndDie(cluster: Cluster, directory: string, step: number): Pr
   ]);
 }
 
-const adapters = new URL('../../../lib/embedding/adapters/', import.meta.url).href;
+const adapters = new URL('../../../lib/adapters/', import.meta.url).href;
 
 test('the move resumes after each SIGKILL [slow]', async (t) => {
   const dataDir = unpackAdapters(quickFolder(t));

@@ -1,7 +1,7 @@
 /** Errors name the actual cause, and a remedy that works. */
 import { AsyncResource } from 'node:async_hooks';
 import test from 'ava';
-import { tableError } from '../../../lib/embedding/dynamodb-maps/table-errors.ts';
+import { tableError } from '../../../lib/dynamodb/maps/table-errors.ts';
 import { Cluster, json } from '../../../lib/index.ts';
 
 test('the JSON codec suggests Buffer.from() only where it keeps the contents', (t) => {

@@ -6,10 +6,10 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import Keyv from 'keyv';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { RingletStore } from '../../../lib/embedding/adapters/keyv.ts';
-import { RingletLevel } from '../../../lib/embedding/adapters/level.ts';
-import { SessionStore } from '../../../lib/embedding/adapters/session.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { RingletStore } from '../../../lib/adapters/keyv.ts';
+import { RingletLevel } from '../../../lib/adapters/level.ts';
+import { SessionStore } from '../../../lib/adapters/session.ts';
 import {
   type BucketSource,
   Cluster,

@@ -6,10 +6,10 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { Counters } from '../../../lib/client/bucket/counters.ts';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { RingletLevel } from '../../../lib/embedding/adapters/level.ts';
-import { SessionStore } from '../../../lib/embedding/adapters/session.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { RingletLevel } from '../../../lib/adapters/level.ts';
+import { SessionStore } from '../../../lib/adapters/session.ts';
+import { Counters } from '../../../lib/buckets/counters.ts';
 import { Cluster, type RingletError } from '../../../lib/index.ts';
 
 const BUDGET_MIB = 128;

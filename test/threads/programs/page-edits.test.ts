@@ -1,9 +1,9 @@
 /** In a real browser, the web UI changes only the item that the user sees, and only as the user has typed. */
 import test, { type ExecutionContext } from 'ava';
 import { Redis } from 'ioredis';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { bytes, Cluster, string } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/local-cluster/web-ui/entry.ts';
-import { serve } from '../../../lib/testing/serve/serve.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 

@@ -2,11 +2,11 @@
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { Cluster } from '../../../lib/index.ts';
 import type { ActivityEntry } from '../../../lib/local-cluster/web-ui/activity-log.ts';
 import { type ClusterPage, openPage } from '../../../lib/local-cluster/web-ui/entry.ts';
 import type { ClusterView } from '../../../lib/local-cluster/web-ui/view.ts';
-import { serve } from '../../../lib/testing/serve/serve.ts';
 import { Seen } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';

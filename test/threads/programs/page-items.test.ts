@@ -11,6 +11,7 @@ import {
 import { GetCommand, PutCommand, QueryCommand } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
 import { Redis } from 'ioredis';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { bytes, Cluster, json, string } from '../../../lib/index.ts';
 import { createCalls } from '../../../lib/local-cluster/web-ui/calls.ts';
 import {
@@ -19,7 +20,6 @@ import {
 } from '../../../lib/local-cluster/web-ui/items/change-code.ts';
 import type { StoreName, ValueText } from '../../../lib/local-cluster/web-ui/items/item-view.ts';
 import { openServedStores } from '../../../lib/local-cluster/web-ui/items/served-stores.ts';
-import { serve } from '../../../lib/testing/serve/serve.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
@@ -450,7 +450,7 @@ function readWord(word: string): Buffer {
 }
 
 test('two instances of the catalog module share one table catalog per cluster', async (t) => {
-  const path = '../../../lib/testing/serve/dynamo/tables/catalog.ts';
+  const path = '../../../lib/emulators/dynamo/tables/catalog.ts';
   const [one, other] = await Promise.all([import(path), import(`${path}?copy`)]);
   t.not(one.Catalog, other.Catalog);
   t.is(one.Catalog.of(cluster), other.Catalog.of(cluster));

@@ -1,9 +1,9 @@
 /** Tests the Keys panel of the web UI in a real browser. */
 import test from 'ava';
+import { DynamoService } from '../../../lib/emulators/dynamo/service.ts';
+import { noFaults } from '../../../lib/emulators/faults.ts';
 import { Cluster, json } from '../../../lib/index.ts';
 import { PageServer } from '../../../lib/local-cluster/web-ui/server.ts';
-import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
-import { noFaults } from '../../../lib/testing/serve/faults.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';

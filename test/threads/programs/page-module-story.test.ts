@@ -3,7 +3,7 @@ import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { PageServer } from '../../../lib/local-cluster/web-ui/server.ts';
 import { failureLink } from '../../../lib/local-cluster/web-ui/story-link.ts';
-import type { Story } from '../../../lib/sim/internal.ts';
+import type { Story } from '../../../lib/simulator/internal.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 

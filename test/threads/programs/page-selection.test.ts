@@ -1,6 +1,6 @@
 /** In a real browser, each panel shows its current selection, keeps unsaved work, and can always add an item. */
 import test from 'ava';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { type Cluster, string } from '../../../lib/index.ts';
 import { findBrowser } from '../../helpers/browser/browser.ts';
 import { PageUser, shown } from '../../helpers/browser/page-user.ts';

@@ -1,8 +1,8 @@
 /** Zones, network partitions and node colors in the web UI, in a real browser. */
 import test, { type ExecutionContext } from 'ava';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/local-cluster/web-ui/entry.ts';
-import { serve } from '../../../lib/testing/serve/serve.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 

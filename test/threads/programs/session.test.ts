@@ -9,7 +9,7 @@ import type { ExecutionContext } from 'ava';
 import express from 'express';
 import expressSession from 'express-session';
 import fastify from 'fastify';
-import { SessionStore, type StoredSession } from '../../../lib/embedding/adapters/session.ts';
+import { SessionStore, type StoredSession } from '../../../lib/adapters/session.ts';
 import { Cluster, connect, type MapStore, RingletError } from '../../../lib/index.ts';
 import { projectFolder } from '../../helpers/project/project-files.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
@@ -288,7 +288,7 @@ test('session store: a request that a failover interrupts is retried', async (t)
 test('session store: importing it loads neither Express nor Fastify [slow]', async (t) => {
   const program = `
     import { createRequire } from 'node:module';
-    import { SessionStore } from './lib/embedding/adapters/session.ts';
+    import { SessionStore } from './lib/adapters/session.ts';
     const store = new SessionStore({ map: () => ({ get() {} }) });
     await new Promise((resolve) => store.get('ann', resolve));
     console.log(Object.keys(createRequire(import.meta.url).cache).join());`;

@@ -1,6 +1,6 @@
 /** The web UI, the REPL and imports do not store values that the readers of a map cannot decode. */
 import test, { type ExecutionContext } from 'ava';
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { structured } from '../../../lib/adapters/structured.ts';
 import { bytes, Cluster, json, string } from '../../../lib/index.ts';
 import { replTargetOf } from '../../../lib/local-cluster/repl/cluster-target.ts';
 import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';

@@ -14,8 +14,8 @@ import {
   TracerProvider,
 } from '@opentelemetry/sdk-trace';
 import test from 'ava';
+import { observeCluster, recordTrace } from '../../../lib/adapters/opentelemetry.ts';
 import type { Client } from '../../../lib/client/client.ts';
-import { observeCluster, recordTrace } from '../../../lib/embedding/adapters/opentelemetry.ts';
 import { Cluster, connect, string, type Trace } from '../../../lib/index.ts';
 import {
   type ClusterMap,

@@ -1,5 +1,5 @@
 /** The recipes of `docs/jobs.md` are correct with concurrent callers, and across a restart. */
-import type { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import type { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { acrossRestart, upTo } from '../../helpers/docs/concurrent-callers.ts';
 import { statementsOf } from '../../helpers/docs/page-statements.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

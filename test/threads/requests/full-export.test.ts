@@ -1,7 +1,7 @@
 /** Tests that an export carries index definitions, and that an import detects a truncated one. */
 import test, { type ExecutionContext } from 'ava';
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
-import { copyIndexes } from '../../../lib/embedding/move/copy-indexes.ts';
+import { structured } from '../../../lib/adapters/structured.ts';
+import { copyIndexes } from '../../../lib/dynamodb/move/copy-indexes.ts';
 import { bytes, Cluster, json } from '../../../lib/index.ts';
 import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
 import { summarize } from '../../../lib/local-cluster/web-ui/items/value-text.ts';

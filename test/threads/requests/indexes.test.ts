@@ -1,5 +1,5 @@
 /** Tests map indexes after a restart, from other threads, and after writes of raw bytes. */
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { structured } from '../../../lib/adapters/structured.ts';
 import { bytes, Cluster, type ClusterMap, connect } from '../../../lib/index.ts';
 import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
 import test from '../../helpers/runner/serial.ts';

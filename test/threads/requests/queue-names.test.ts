@@ -1,6 +1,6 @@
 /** A job queue and a map cannot share a name. */
 import test, { type ExecutionContext } from 'ava';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { Cluster, connect, type MapStore } from '../../../lib/index.ts';
 import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

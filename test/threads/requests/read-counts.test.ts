@@ -1,7 +1,7 @@
 /** Compares the counts of cache hits and the option `readCache` with the messages that nodes receive. */
 import type { ExecutionContext } from 'ava';
 import { Node } from '../../../actors/node.ts';
-import { readCountsOf } from '../../../lib/benchmarking/engine/workloads/probes/read-cache.ts';
+import { readCountsOf } from '../../../lib/benchmarking/workloads/probes/read-cache.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { Cluster, type ClusterOptions, json } from '../../../lib/index.ts';
 import { requestedKeys } from '../../helpers/cluster/read-traffic.ts';

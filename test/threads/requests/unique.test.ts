@@ -1,7 +1,7 @@
 /** Tests unique indexes with the real client: its caches, and a second client of a shared directory. */
 
 import test from 'ava';
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { structured } from '../../../lib/adapters/structured.ts';
 import { Cluster, json } from '../../../lib/index.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';

@@ -2,11 +2,11 @@
 import * as dynamo from '@aws-sdk/client-dynamodb';
 import type { ExecutionContext } from 'ava';
 import { Redis } from 'ioredis';
+import { RingletLevel } from '../../../lib/adapters/level.ts';
 import { bytesOfNumberKey, storedItemKey } from '../../../lib/core/base/item-key.ts';
-import { RingletLevel } from '../../../lib/embedding/adapters/level.ts';
+import { withHash } from '../../../lib/emulators/dynamo/tables/key-layout.ts';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { Cluster, type MapKey } from '../../../lib/index.ts';
-import { withHash } from '../../../lib/testing/serve/dynamo/tables/key-layout.ts';
-import { serve } from '../../../lib/testing/serve/serve.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';

@@ -7,8 +7,8 @@ import {
 } from '@aws-sdk/client-dynamodb';
 import test from 'ava';
 import { Redis } from 'ioredis';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { serve } from '../../../lib/testing/serve/serve.ts';
 
 const options = { nodes: 3, threads: 1, durability: 'memory', requestTimeoutMs: 30_000 } as const;
 const cluster = await Cluster.open({ ...options, limits: { keyBytesMax: 8192 } });

@@ -1,35 +1,32 @@
 /** Tests the background work of DynamoDB tables, with individual steps delayed or failing at the worst moment. */
 import test, { type ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { Cluster, type ClusterMap, RingletError } from '../../../lib/index.ts';
-import { ReplicationLag } from '../../../lib/testing/serve/dynamo/changes/recent-changes.ts';
 import {
   queryIndex,
   queryTable,
   scanIndex,
   scanTable,
-} from '../../../lib/testing/serve/dynamo/operations/item-listings.ts';
-import {
-  getRecords,
-  getShardIterator,
-} from '../../../lib/testing/serve/dynamo/operations/streams.ts';
-import { updateTable } from '../../../lib/testing/serve/dynamo/operations/tables.ts';
-import { Catalog } from '../../../lib/testing/serve/dynamo/tables/catalog.ts';
-import type { DynamoCluster } from '../../../lib/testing/serve/dynamo/tables/dynamo-cluster.ts';
-import { keyOfItem, sortBytes } from '../../../lib/testing/serve/dynamo/tables/key-schema.ts';
+} from '../../../lib/emulators/dynamo/operations/item-listings.ts';
+import { getRecords, getShardIterator } from '../../../lib/emulators/dynamo/operations/streams.ts';
+import { updateTable } from '../../../lib/emulators/dynamo/operations/tables.ts';
+import { Catalog } from '../../../lib/emulators/dynamo/tables/catalog.ts';
+import type { DynamoCluster } from '../../../lib/emulators/dynamo/tables/dynamo-cluster.ts';
+import { ReplicationLag } from '../../../lib/emulators/dynamo/tables/recent-changes.ts';
 import {
   entryKeyOf,
   type SecondaryIndex,
-} from '../../../lib/testing/serve/dynamo/tables/secondary-index.ts';
+} from '../../../lib/emulators/dynamo/tables/secondary-index.ts';
 import {
   changeItems,
   STRONGLY_CONSISTENT,
-} from '../../../lib/testing/serve/dynamo/tables/table-items.ts';
+} from '../../../lib/emulators/dynamo/tables/table-items.ts';
 import type {
   TableRecord,
   TableSettings,
-} from '../../../lib/testing/serve/dynamo/tables/table-record.ts';
-import type { Item } from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
+} from '../../../lib/emulators/dynamo/tables/table-record.ts';
+import type { Item } from '../../../lib/emulators/dynamo/values/attribute-value.ts';
+import { keyOfItem, sortBytes } from '../../../lib/emulators/dynamo/values/key-schema.ts';
+import { Cluster, type ClusterMap, RingletError } from '../../../lib/index.ts';
 import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 

@@ -33,7 +33,7 @@ import {
 } from 'dynamodb-toolbox';
 import dynamoose from 'dynamoose';
 import { Entity as ElectroEntity } from 'electrodb';
-import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
+import { DynamoServer } from '../../../lib/emulators/dynamo/server.ts';
 import { limitPages } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';

@@ -7,7 +7,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { serve } from '../../../lib/testing/serve/serve.ts';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { limitPages } from '../../helpers/runner/ask-until.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';

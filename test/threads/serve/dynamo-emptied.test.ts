@@ -1,9 +1,9 @@
 /** A server whose tables were emptied, or deleted and created again, behaves as a new one. */
 import test from 'ava';
+import { DynamoService } from '../../../lib/emulators/dynamo/service.ts';
+import type { FaultOptions } from '../../../lib/emulators/fault-options.ts';
+import { noFaults } from '../../../lib/emulators/faults.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
-import type { FaultOptions } from '../../../lib/testing/serve/fault-options.ts';
-import { noFaults } from '../../../lib/testing/serve/faults.ts';
 
 const cluster = await Cluster.open({
   nodes: 1,

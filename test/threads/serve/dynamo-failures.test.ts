@@ -11,8 +11,8 @@ import {
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb';
 import test, { type ExecutionContext } from 'ava';
+import { DynamoServer } from '../../../lib/emulators/dynamo/server.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
 import { askUntil, limitPages } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 

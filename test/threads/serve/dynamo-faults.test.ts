@@ -25,8 +25,8 @@ import {
   UpdateCommand,
 } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
+import { type FaultOptions, serve } from '../../../lib/emulators/serve.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { type FaultOptions, serve } from '../../../lib/testing/serve/serve.ts';
 import { askUntil, limitPages } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 

@@ -6,9 +6,9 @@ import { connect } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { crc32 } from 'node:zlib';
 import test from 'ava';
-import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
-import type { DynamoCluster } from '../../../lib/testing/serve/dynamo/tables/dynamo-cluster.ts';
-import { CALLER_HEADER } from '../../../lib/testing/serve/sender.ts';
+import { DynamoServer } from '../../../lib/emulators/dynamo/server.ts';
+import type { DynamoCluster } from '../../../lib/emulators/dynamo/tables/dynamo-cluster.ts';
+import { CALLER_HEADER } from '../../../lib/emulators/sender.ts';
 import { atOnce, within } from '../../helpers/runner/ask-until.ts';
 import { cluster, server } from '../../helpers/serve/dynamo-server.ts';
 

@@ -16,8 +16,8 @@ import {
   UpdateCommand,
 } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
+import { DynamoServer } from '../../../lib/emulators/dynamo/server.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
 import { askUntil, limitPages } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 

@@ -6,19 +6,19 @@
 
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { runPeriodically, sleepUnlessAborted } from '../../../lib/testing/serve/background.ts';
-import { ChangeLog } from '../../../lib/testing/serve/dynamo/changes/change-log.ts';
-import { sweepExpired } from '../../../lib/testing/serve/dynamo/changes/expiry-sweep.ts';
-import { RecentChanges } from '../../../lib/testing/serve/dynamo/changes/recent-changes.ts';
-import { Sequence } from '../../../lib/testing/serve/dynamo/changes/sequence.ts';
-import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
-import { TableNamespaces } from '../../../lib/testing/serve/dynamo/table-namespaces.ts';
-import { Catalog } from '../../../lib/testing/serve/dynamo/tables/catalog.ts';
-import type { DynamoCluster } from '../../../lib/testing/serve/dynamo/tables/dynamo-cluster.ts';
-import { ItemCounts } from '../../../lib/testing/serve/dynamo/tables/item-counts.ts';
-import { mapName } from '../../../lib/testing/serve/dynamo/tables/table.ts';
-import { noFaults } from '../../../lib/testing/serve/faults.ts';
-import { ADDRESS_HEADER } from '../../../lib/testing/serve/sender.ts';
+import { runPeriodically, sleepUnlessAborted } from '../../../lib/emulators/background.ts';
+import { DynamoService } from '../../../lib/emulators/dynamo/service.ts';
+import { TableNamespaces } from '../../../lib/emulators/dynamo/table-namespaces.ts';
+import { Catalog } from '../../../lib/emulators/dynamo/tables/catalog.ts';
+import { ChangeLog } from '../../../lib/emulators/dynamo/tables/change-log.ts';
+import type { DynamoCluster } from '../../../lib/emulators/dynamo/tables/dynamo-cluster.ts';
+import { sweepExpired } from '../../../lib/emulators/dynamo/tables/expiry-sweep.ts';
+import { ItemCounts } from '../../../lib/emulators/dynamo/tables/item-counts.ts';
+import { RecentChanges } from '../../../lib/emulators/dynamo/tables/recent-changes.ts';
+import { Sequence } from '../../../lib/emulators/dynamo/tables/sequence.ts';
+import { mapName } from '../../../lib/emulators/dynamo/tables/table.ts';
+import { noFaults } from '../../../lib/emulators/faults.ts';
+import { ADDRESS_HEADER } from '../../../lib/emulators/sender.ts';
 import {
   atEachMoment,
   endOf,

@@ -17,7 +17,7 @@ import {
   type UpdateCommandInput,
 } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
-import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
+import { DynamoServer } from '../../../lib/emulators/dynamo/server.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';
 

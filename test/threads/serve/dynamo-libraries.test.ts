@@ -38,7 +38,7 @@ import {
 } from 'dynamodb-toolbox';
 import dynamoose from 'dynamoose';
 import { createWriteTransaction, Entity as ElectroEntity } from 'electrodb';
-import { serve } from '../../../lib/testing/serve/serve.ts';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { limitPages } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';

@@ -1,10 +1,10 @@
 /** Fuzzes requests. An invalid request must get a 400, because clients retry a 500. */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
+import type { DynamoError } from '../../../lib/emulators/dynamo/errors.ts';
+import { DynamoService } from '../../../lib/emulators/dynamo/service.ts';
+import { noFaults } from '../../../lib/emulators/faults.ts';
 import { Cluster } from '../../../lib/index.ts';
-import type { DynamoError } from '../../../lib/testing/serve/dynamo/errors.ts';
-import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
-import { noFaults } from '../../../lib/testing/serve/faults.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 
 const REQUEST_COUNT = 5000;

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { connect, type Server, type Socket } from 'node:net';
 import test from 'ava';
-import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
-import type { DynamoCluster } from '../../../lib/testing/serve/dynamo/tables/dynamo-cluster.ts';
+import { DynamoServer } from '../../../lib/emulators/dynamo/server.ts';
+import type { DynamoCluster } from '../../../lib/emulators/dynamo/tables/dynamo-cluster.ts';
 import { within } from '../../helpers/runner/ask-until.ts';
 import { server } from '../../helpers/serve/dynamo-server.ts';
 

@@ -23,8 +23,8 @@ import {
 } from '@aws-sdk/client-dynamodb-streams';
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
+import { type ServedCluster, serve } from '../../../lib/emulators/serve.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { type ServedCluster, serve } from '../../../lib/testing/serve/serve.ts';
 import { askUntil, WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';

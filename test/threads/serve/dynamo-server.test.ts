@@ -19,7 +19,7 @@ import {
   UpdateCommand,
 } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
-import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
+import { DynamoServer } from '../../../lib/emulators/dynamo/server.ts';
 import { limitPages } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';

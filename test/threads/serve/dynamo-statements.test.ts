@@ -13,8 +13,8 @@ import {
   PutCommand,
 } from '@aws-sdk/lib-dynamodb';
 import test, { type ExecutionContext } from 'ava';
-import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
-import { undisturbed } from '../../../lib/testing/serve/faults.ts';
+import { DynamoServer } from '../../../lib/emulators/dynamo/server.ts';
+import { undisturbed } from '../../../lib/emulators/faults.ts';
 import { limitPages } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';

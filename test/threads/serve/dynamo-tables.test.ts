@@ -1,8 +1,8 @@
 /** Tests which table and index definitions the DynamoDB API accepts, and how it describes them. */
 import test from 'ava';
+import { DynamoService } from '../../../lib/emulators/dynamo/service.ts';
+import { noFaults } from '../../../lib/emulators/faults.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
-import { noFaults } from '../../../lib/testing/serve/faults.ts';
 import { askUntil, limitPages } from '../../helpers/runner/ask-until.ts';
 
 const cluster = await Cluster.open({

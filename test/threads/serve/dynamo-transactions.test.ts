@@ -28,8 +28,8 @@ import {
   type TransactWriteCommandInput,
 } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { serve } from '../../../lib/testing/serve/serve.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 

@@ -8,12 +8,12 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { Redis } from 'ioredis';
+import { Forwarding } from '../../../lib/emulators/forwarding.ts';
+import { closeServer } from '../../../lib/emulators/loopback.ts';
+import { PeerCheck } from '../../../lib/emulators/peer-check.ts';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/local-cluster/web-ui/entry.ts';
-import { Forwarding } from '../../../lib/testing/serve/forwarding.ts';
-import { closeServer } from '../../../lib/testing/serve/loopback.ts';
-import { PeerCheck } from '../../../lib/testing/serve/peer-check.ts';
-import { serve } from '../../../lib/testing/serve/serve.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -97,7 +97,7 @@ rootTest('`host` and `allowOtherUsers` admit another user', async (t) => {
 rootTest(
   'a server that is not run by root accepts its owner and root, and nobody else',
   async (t) => {
-    const module = new URL('../../../lib/testing/serve/loopback.ts', import.meta.url);
+    const module = new URL('../../../lib/emulators/loopback.ts', import.meta.url);
     const code = `
     import { createServer } from 'node:net';
     import { listenLocally } from '${module}';

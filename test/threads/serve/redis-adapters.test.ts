@@ -10,7 +10,7 @@ import session from 'express-session';
 import { Keyv } from 'keyv';
 import { createKeyv as createKeyv5 } from 'keyv-redis-4';
 import { createClient } from 'redis';
-import { RedisServer } from '../../../lib/testing/serve/redis/server.ts';
+import { RedisServer } from '../../../lib/emulators/redis/server.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';
 

@@ -1,10 +1,10 @@
 /** Tests the numbered databases of the Redis API, and edge cases of keys. */
 import test from 'ava';
 import { Redis } from 'ioredis';
+import { Keyspace } from '../../../lib/emulators/redis/keyspace.ts';
+import { RedisServer } from '../../../lib/emulators/redis/server.ts';
+import { encodeFields } from '../../../lib/emulators/redis/stored-value.ts';
 import { bytes } from '../../../lib/index.ts';
-import { Keyspace } from '../../../lib/testing/serve/redis/keyspace.ts';
-import { RedisServer } from '../../../lib/testing/serve/redis/server.ts';
-import { encodeFields } from '../../../lib/testing/serve/redis/stored-value.ts';
 import { limitPages } from '../../helpers/runner/ask-until.ts';
 import { exchange } from '../../helpers/serve/redis-fixture.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';

@@ -3,7 +3,7 @@ import { mock } from 'node:test';
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
-import { serve } from '../../../lib/testing/serve/serve.ts';
+import { serve } from '../../../lib/emulators/serve.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { exchange } from '../../helpers/serve/redis-fixture.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';

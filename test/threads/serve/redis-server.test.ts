@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import test from 'ava';
 import { Redis } from 'ioredis';
-import { RedisServer } from '../../../lib/testing/serve/redis/server.ts';
+import { RedisServer } from '../../../lib/emulators/redis/server.ts';
 import { askUntil, atOnce } from '../../helpers/runner/ask-until.ts';
 import { exchange, openRedis } from '../../helpers/serve/redis-fixture.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { createClient, WatchError } from 'redis';
-import { RedisServer } from '../../../lib/testing/serve/redis/server.ts';
+import { RedisServer } from '../../../lib/emulators/redis/server.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { exchange } from '../../helpers/serve/redis-fixture.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';

@@ -1,7 +1,7 @@
 /** A process that shares a directory never gets a weaker durability than it has asked for. */
 import path from 'node:path';
+import { openOwnCluster } from '../../../lib/emulators/own-cluster.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { openOwnCluster } from '../../../lib/testing/serve/own-cluster.ts';
 import { runBriefly } from '../../helpers/command/command.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';

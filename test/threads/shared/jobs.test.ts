@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import path from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { ExecutionContext } from 'ava';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { Cluster, connect } from '../../../lib/index.ts';
 import { askUntil, Seen, within } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
@@ -14,7 +14,7 @@ import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-proces
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const inMemory = { nodes: 3, threads: 1, durability: 'memory' } as const;
-const jobsUrl = new URL('../../../lib/embedding/adapters/jobs.ts', import.meta.url).href;
+const jobsUrl = new URL('../../../lib/adapters/jobs.ts', import.meta.url).href;
 const indexUrl = new URL('../../../lib/index.ts', import.meta.url).href;
 
 /** The lease outlasts every test. */

@@ -6,16 +6,16 @@ import { setImmediate } from 'node:timers/promises';
 import { queryObjects } from 'node:v8';
 import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import {
-  type HeldDirectory,
-  lockDirectory,
-  registerOpen,
-} from '../../../workers/directory/directory-lock.ts';
-import { SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
 import { ProcessServer } from '../../../workers/shared/process-server.ts';
 import { SequencerTracers } from '../../../workers/shared/sequencer-tracers.ts';
 import { Wire } from '../../../workers/shared/wire.ts';
+import {
+  type HeldDirectory,
+  lockDirectory,
+  registerOpen,
+} from '../../../workers/storage/directory/directory-lock.ts';
+import { SOCKET_FILE } from '../../../workers/storage/directory/socket-path.ts';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -5,12 +5,13 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster, type RingletError } from '../../../lib/index.ts';
-import { findSharing } from '../../../workers/directory/directory-lock.ts';
+import { findSharing } from '../../../workers/storage/directory/directory-lock.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-const lockModule = new URL('../../../workers/directory/directory-lock.ts', import.meta.url).href;
+const lockModule = new URL('../../../workers/storage/directory/directory-lock.ts', import.meta.url)
+  .href;
 
 /** Starts a process that locks a new directory for sharing, and never listens. */
 async function lockWithoutListening(t: ExecutionContext, platform = process.platform) {

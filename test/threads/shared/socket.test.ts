@@ -6,12 +6,16 @@ import { Server } from 'node:net';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { Cluster } from '../../../lib/index.ts';
-import { findOwner } from '../../../workers/directory/directory-lock.ts';
-import { LOCK_FILE } from '../../../workers/directory/directory-names.ts';
-import { connectIn, probeSocket, SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
 import { HOST_CHANNEL } from '../../../workers/shared/host-messages.ts';
 import { ProcessServer } from '../../../workers/shared/process-server.ts';
 import { Wire } from '../../../workers/shared/wire.ts';
+import { findOwner } from '../../../workers/storage/directory/directory-lock.ts';
+import { LOCK_FILE } from '../../../workers/storage/directory/directory-names.ts';
+import {
+  connectIn,
+  probeSocket,
+  SOCKET_FILE,
+} from '../../../workers/storage/directory/socket-path.ts';
 import { packageVersion } from '../../../workers/system/version.ts';
 import type { CallMessage } from '../../../workers/transport/call-port.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -102,7 +106,7 @@ test('a suspended host keeps its directory locked even if its socket and lock fi
   t.false(fs.existsSync(path.join(dataDir, LOCK_FILE)));
   if (hasContainers()) {
     // The host process is not visible from another container.
-    const { href } = new URL('../../../workers/directory/owner-exit.ts', import.meta.url);
+    const { href } = new URL('../../../workers/storage/directory/owner-exit.ts', import.meta.url);
     const program = `(await import('${href}')).awaitOwnerExit(${JSON.stringify(dataDir)})`;
     const command = [...inContainer, process.execPath, '--input-type=module', '--eval', program];
     await t.throwsAsync(promisify(execFile)(command[0]!, command.slice(1)), {
@@ -144,7 +148,10 @@ test('on a file system without Unix sockets, the first process opens with a warn
 test('opening a shared directory waits for a host that is slow to start', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   fs.mkdirSync(dataDir);
-  const lockModule = new URL('../../../workers/directory/directory-lock.ts', import.meta.url).href;
+  const lockModule = new URL(
+    '../../../workers/storage/directory/directory-lock.ts',
+    import.meta.url,
+  ).href;
   // This delay exceeds the wait for a process that does not share the directory.
   const program = `
     const { lockDirectory } = await import(${JSON.stringify(lockModule)});

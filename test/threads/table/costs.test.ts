@@ -2,7 +2,7 @@
  * Tests that each call consumes the expected capacity units, and that the manual agrees.
  */
 import type { ExecutionContext } from 'ava';
-import { JobQueue, jobMetrics } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue, jobMetrics } from '../../../lib/adapters/jobs.ts';
 import { readText } from '../../helpers/project/project-files.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -1,6 +1,6 @@
 /** Stores keep working when their table is emptied, as `ringlet/testing` does after each test. */
 import { PutItemCommand } from '@aws-sdk/client-dynamodb';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';

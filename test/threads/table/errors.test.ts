@@ -1,8 +1,8 @@
 /** Tests that an unusable table or an unsupported operation causes an error with advice. */
 import { json } from 'node:stream/consumers';
 import { CreateTableCommand, DeleteTableCommand, PutItemCommand } from '@aws-sdk/client-dynamodb';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { openTable, type TableOptions } from '../../../lib/embedding/dynamodb-maps/table-store.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { openTable, type TableOptions } from '../../../lib/dynamodb/maps/table-store.ts';
 import { bytes, type ItemOf, type RingletError } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';

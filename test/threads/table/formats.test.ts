@@ -1,7 +1,7 @@
 /** Tests that archived tables of all formats open, and are raised to the current one. */
 import { GetItemCommand, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { FORMAT_VERSION, SETTINGS_KEY } from '../../../lib/embedding/dynamodb-maps/table-format.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { FORMAT_VERSION, SETTINGS_KEY } from '../../../lib/dynamodb/maps/table-format.ts';
 import { indexesOf } from '../../../lib/maps/api/internal.ts';
 import { readText } from '../../helpers/project/project-files.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

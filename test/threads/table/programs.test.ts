@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { projectFolder } from '../../helpers/project/project-files.ts';
 import { loadRecipe } from '../../helpers/project/recipes.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

@@ -3,7 +3,7 @@
  * paginated, and iterators expire.
  */
 import { RingletError } from '../../../lib/core/errors.ts';
-import type { TableRequests } from '../../../lib/embedding/dynamodb-maps/table-requests.ts';
+import type { TableRequests } from '../../../lib/dynamodb/maps/table-requests.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -3,7 +3,7 @@
  * duplicate writes.
  */
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import type { ClusterMap, ItemOf, MapStore } from '../../../lib/index.ts';
 import { registerQueueMap } from '../../../lib/maps/api/internal.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

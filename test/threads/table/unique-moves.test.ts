@@ -1,9 +1,9 @@
 /** Tests that a map migration carries unique indexes, in whatever order it copies the items. */
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { MapMove } from '../../../lib/embedding/move/map-move.ts';
-import { moveMaps } from '../../../lib/embedding/move/move-maps.ts';
-import { WrittenItems } from '../../../lib/embedding/move/written-items.ts';
+import { MapMove } from '../../../lib/dynamodb/move/map-move.ts';
+import { moveMaps } from '../../../lib/dynamodb/move/move-maps.ts';
+import { WrittenItems } from '../../../lib/dynamodb/move/written-items.ts';
 import { Cluster, type MapStore } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';

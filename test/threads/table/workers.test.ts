@@ -1,7 +1,7 @@
 /** Workers in several stores share a queue by polling, so the limit on stream readers does not affect them. */
 import { once } from 'node:events';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import type { TableOptions } from '../../../lib/embedding/dynamodb-maps/table-store.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import type { TableOptions } from '../../../lib/dynamodb/maps/table-store.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { InterceptedClient, refusal } from '../../helpers/table/intercepted-client.ts';

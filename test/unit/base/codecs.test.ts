@@ -1,7 +1,7 @@
 /** Tests which values each codec round-trips and which it rejects. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { ValueFormat } from '../../../lib/client/bucket/value-format.ts';
+import { ValueFormat } from '../../../lib/client/value-format.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';

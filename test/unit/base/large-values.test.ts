@@ -7,8 +7,8 @@ import { copyPadded, LARGE_VALUE_BYTES } from '../../../lib/core/base/padded-byt
 import { decodeWrites, encodeWrites } from '../../../lib/core/clock/intent-writes.ts';
 import { encodeSequencedRecord } from '../../../lib/core/clock/sequenced-record.ts';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
-import { FrozenBuffer, SLICE_BYTES_MAX } from '../../../workers/wal/frozen-buffer.ts';
-import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
+import { FrozenBuffer, SLICE_BYTES_MAX } from '../../../workers/storage/wal/frozen-buffer.ts';
+import { WriteBuffer } from '../../../workers/storage/wal/write-buffer.ts';
 import { keyOf } from '../../helpers/store/store-fixture.ts';
 
 const large = new Uint8Array(LARGE_VALUE_BYTES).map((_, index) => index % 251);

@@ -10,7 +10,7 @@ import { bytes } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { encodeError } from '../../../lib/core/error-serialization.ts';
 import { codeOf, isRingletError, messageOf, RingletError } from '../../../lib/core/errors.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 const context = createContext({ URL });
 

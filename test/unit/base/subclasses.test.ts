@@ -1,9 +1,9 @@
 /** Tests that dates and bytes of any class or realm keep their type in values, keys and queries. */
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
+import { structured } from '../../../lib/adapters/structured.ts';
 import { json } from '../../../lib/core/base/json.ts';
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 const TIME_MS = Date.UTC(2026, 0, 31, 12);
 const LOCAL = '2026-01-31T07:00:00.000-05:00';

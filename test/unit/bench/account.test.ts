@@ -1,10 +1,10 @@
 /** The verdict on a rate, for a store of known capacity under a grid of loads. */
 import test from 'ava';
-import { LoadCurve, type RatePoint } from '../../../lib/benchmarking/engine/plan/load-curve.ts';
-import { Account } from '../../../lib/benchmarking/engine/run/account.ts';
-import { Schedule } from '../../../lib/benchmarking/engine/run/arrivals.ts';
-import type { Backlog } from '../../../lib/benchmarking/engine/run/measurement.ts';
-import { backlogsOf } from '../../../lib/benchmarking/engine/verdicts/backlog.ts';
+import { LoadCurve, type RatePoint } from '../../../lib/benchmarking/plan/load-curve.ts';
+import { Account } from '../../../lib/benchmarking/run/account.ts';
+import { Schedule } from '../../../lib/benchmarking/run/arrivals.ts';
+import type { Backlog } from '../../../lib/benchmarking/run/measurement.ts';
+import { backlogsOf } from '../../../lib/benchmarking/verdicts/backlog.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 
 interface Outcome {

@@ -1,13 +1,13 @@
 /** A baseline check fails for a slowdown, but not for noise. */
 import test from 'ava';
-import { drawCheck } from '../../../lib/benchmarking/engine/report/baseline-chart.ts';
-import { type Metric, stallMetricsOf } from '../../../lib/benchmarking/engine/run/metric.ts';
+import { drawCheck } from '../../../lib/benchmarking/report/baseline-chart.ts';
+import { type Metric, stallMetricsOf } from '../../../lib/benchmarking/run/metric.ts';
 import {
   baselineWarningOf,
   compareWithBaseline,
   describeCheck,
-} from '../../../lib/benchmarking/engine/verdicts/baseline/check.ts';
-import { environmentOf } from '../../../lib/benchmarking/engine/verdicts/baseline/environment.ts';
+} from '../../../lib/benchmarking/verdicts/baseline/check.ts';
+import { environmentOf } from '../../../lib/benchmarking/verdicts/baseline/environment.ts';
 
 const steady = [0.9, 0.95, 1, 1, 1, 1, 1, 1, 1.05, 1.1];
 const noisy = [0.4, 0.5, 0.6, 1, 1, 1, 1, 1.4, 1.5, 1.6];

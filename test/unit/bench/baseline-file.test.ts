@@ -2,17 +2,17 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { metricLabels } from '../../../lib/benchmarking/engine/run/metric.ts';
+import { metricLabels } from '../../../lib/benchmarking/run/metric.ts';
 import {
   compareWithBaseline,
   describeCheck,
-} from '../../../lib/benchmarking/engine/verdicts/baseline/check.ts';
+} from '../../../lib/benchmarking/verdicts/baseline/check.ts';
 import {
   RESULT_FORMAT,
   readBaseline,
   saveBaseline,
-} from '../../../lib/benchmarking/engine/verdicts/baseline/file.ts';
-import { checkSameSettings } from '../../../lib/benchmarking/engine/verdicts/baseline/settings.ts';
+} from '../../../lib/benchmarking/verdicts/baseline/file.ts';
+import { checkSameSettings } from '../../../lib/benchmarking/verdicts/baseline/settings.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { InputError } from '../../../lib/terminal/exit.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';

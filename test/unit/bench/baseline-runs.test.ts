@@ -1,13 +1,13 @@
 /** The verdicts of the baseline check for whole runs in virtual time, on stores with a known behavior. */
 import test from 'ava';
-import { runSlo } from '../../../lib/benchmarking/engine/modes/run-slo.ts';
-import type { BenchArguments } from '../../../lib/benchmarking/engine/options/arguments.ts';
-import { parseSlo } from '../../../lib/benchmarking/engine/options/objective.ts';
-import { metricsOf } from '../../../lib/benchmarking/engine/report/results.ts';
-import type { Metric } from '../../../lib/benchmarking/engine/run/metric.ts';
-import { PART_COUNT } from '../../../lib/benchmarking/engine/run/session.ts';
-import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
-import { compareWithBaseline } from '../../../lib/benchmarking/engine/verdicts/baseline/check.ts';
+import { runSlo } from '../../../lib/benchmarking/modes/run-slo.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/options/arguments.ts';
+import { parseSlo } from '../../../lib/benchmarking/options/objective.ts';
+import { metricsOf } from '../../../lib/benchmarking/report/results.ts';
+import type { Metric } from '../../../lib/benchmarking/run/metric.ts';
+import { PART_COUNT } from '../../../lib/benchmarking/run/session.ts';
+import type { BenchStore } from '../../../lib/benchmarking/targets/store.ts';
+import { compareWithBaseline } from '../../../lib/benchmarking/verdicts/baseline/check.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { sessionOf, storeOf } from '../../helpers/load/bench-session.ts';

@@ -1,14 +1,14 @@
 /** Calibrates the benchmark engine in virtual time, against targets whose figures are known. */
 import test, { type ExecutionContext } from 'ava';
-import { compareSessions } from '../../../lib/benchmarking/engine/modes/comparison.ts';
-import { runStep } from '../../../lib/benchmarking/engine/modes/run-step.ts';
-import type { BenchArguments } from '../../../lib/benchmarking/engine/options/arguments.ts';
-import { parseSlo } from '../../../lib/benchmarking/engine/options/objective.ts';
-import type { PhaseReport } from '../../../lib/benchmarking/engine/run/measurement.ts';
-import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
-import { searchRate } from '../../../lib/benchmarking/engine/verdicts/slo/search.ts';
-import type { Step } from '../../../lib/benchmarking/engine/verdicts/slo/step.ts';
-import { StoreError } from '../../../lib/benchmarking/engine/workloads/store-error.ts';
+import { compareSessions } from '../../../lib/benchmarking/modes/comparison.ts';
+import { runStep } from '../../../lib/benchmarking/modes/run-step.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/options/arguments.ts';
+import { parseSlo } from '../../../lib/benchmarking/options/objective.ts';
+import type { PhaseReport } from '../../../lib/benchmarking/run/measurement.ts';
+import type { BenchStore } from '../../../lib/benchmarking/targets/store.ts';
+import { searchRate } from '../../../lib/benchmarking/verdicts/slo/search.ts';
+import type { Step } from '../../../lib/benchmarking/verdicts/slo/step.ts';
+import { StoreError } from '../../../lib/benchmarking/workloads/store-error.ts';
 import { planOf, runOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
 

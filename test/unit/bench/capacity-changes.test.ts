@@ -1,6 +1,6 @@
 /** The verdicts of the whole engine in virtual time, on a store whose capacity falls, rises and recovers. */
 import test from 'ava';
-import { Timeline } from '../../../lib/benchmarking/engine/run/timeline/timeline.ts';
+import { Timeline } from '../../../lib/benchmarking/run/timeline/timeline.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime } from '../../helpers/load/virtual-bench.ts';

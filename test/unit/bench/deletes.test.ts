@@ -1,11 +1,11 @@
 /** Deletes and the Zipfian constant of YCSB workloads, and the checks of stale reads and lost writes with deletes. */
 import test from 'ava';
-import { resolveWorkload } from '../../../lib/benchmarking/engine/plan/ycsb/settings.ts';
+import { resolveWorkload } from '../../../lib/benchmarking/plan/ycsb/settings.ts';
 import {
   type StoredRecord,
   WriteTracker,
-} from '../../../lib/benchmarking/engine/workloads/consistency/write-tracker.ts';
-import { CoreWorkload } from '../../../lib/benchmarking/engine/workloads/ycsb/core-workload.ts';
+} from '../../../lib/benchmarking/workloads/consistency/write-tracker.ts';
+import { CoreWorkload } from '../../../lib/benchmarking/workloads/ycsb/core-workload.ts';
 
 const LATER = Number.MAX_SAFE_INTEGER;
 

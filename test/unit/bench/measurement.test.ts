@@ -1,9 +1,9 @@
 /** The percentiles and the throughput of benchmark rounds, and the retries of the load phase. */
 import test from 'ava';
-import { ClosedLoop } from '../../../lib/benchmarking/engine/run/closed-loop.ts';
-import { Measurement } from '../../../lib/benchmarking/engine/run/measurement.ts';
-import { figuresOf } from '../../../lib/benchmarking/engine/verdicts/comparison-figures.ts';
-import { StoreError } from '../../../lib/benchmarking/engine/workloads/store-error.ts';
+import { ClosedLoop } from '../../../lib/benchmarking/run/closed-loop.ts';
+import { Measurement } from '../../../lib/benchmarking/run/measurement.ts';
+import { figuresOf } from '../../../lib/benchmarking/verdicts/comparison-figures.ts';
+import { StoreError } from '../../../lib/benchmarking/workloads/store-error.ts';
 import { sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 
 test('a stall in one of 21 short rounds appears in the p99 of a comparison', async (t) => {

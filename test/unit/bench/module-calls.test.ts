@@ -1,13 +1,13 @@
 /** The calls of a workload module are attributed to the operation that made them. */
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import {
   CallSampler,
   Calls,
   instrumentApi,
-} from '../../../lib/benchmarking/engine/workloads/module/calls.ts';
-import { complete } from '../../../lib/benchmarking/engine/workloads/module/completion.ts';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
+} from '../../../lib/benchmarking/workloads/module/calls.ts';
+import { complete } from '../../../lib/benchmarking/workloads/module/completion.ts';
 import { Cluster, Counters, json } from '../../../lib/index.ts';
 
 const cluster = await Cluster.open({ nodes: 3, threads: 0, durability: 'memory' });

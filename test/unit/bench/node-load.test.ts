@@ -1,9 +1,6 @@
 /** The report on the load of nodes, computed from given samples. */
 import test from 'ava';
-import {
-  NodeLoad,
-  type NodeSample,
-} from '../../../lib/benchmarking/engine/workloads/probes/node-load.ts';
+import { NodeLoad, type NodeSample } from '../../../lib/benchmarking/workloads/probes/node-load.ts';
 
 function sample(timeMs: number, busyMs: number, counts: Record<string, number>): NodeSample {
   const nodes = Object.entries(counts).map(([id, operationCount]) => ({

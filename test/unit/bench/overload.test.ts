@@ -1,7 +1,7 @@
 /** Tests that the load generator can overload a target. */
 import test from 'ava';
-import { pacingOf } from '../../../lib/benchmarking/engine/run/pacing.ts';
-import { runPhase } from '../../../lib/benchmarking/engine/run/phase.ts';
+import { pacingOf } from '../../../lib/benchmarking/run/pacing.ts';
+import { runPhase } from '../../../lib/benchmarking/run/phase.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 
 test.serial('an open loop gets a limited time to catch up after a long pause', async (t) => {

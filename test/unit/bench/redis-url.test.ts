@@ -1,7 +1,7 @@
 /** The forms of a Redis URL in `--against`. These tests only parse, and never connect. */
 import test from 'ava';
-import { parseTargets } from '../../../lib/benchmarking/engine/plan/addresses.ts';
-import { resolveWorkload } from '../../../lib/benchmarking/engine/plan/ycsb/settings.ts';
+import { parseTargets } from '../../../lib/benchmarking/plan/addresses.ts';
+import { resolveWorkload } from '../../../lib/benchmarking/plan/ycsb/settings.ts';
 
 const parse = (url: string) => parseTargets([url], { workload: resolveWorkload(new Map()) })[0]!;
 

@@ -11,7 +11,7 @@ import {
   openRequestFile,
   type RecordedRequest,
   type RequestFile,
-} from '../../../lib/benchmarking/engine/plan/requests/request-file.ts';
+} from '../../../lib/benchmarking/plan/requests/request-file.ts';
 import { InputError } from '../../../lib/terminal/exit.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { seed } from '../../helpers/runner/seed.ts';
@@ -381,7 +381,7 @@ test('a request file with a crowded second and long lines is read in a small hea
   );
   const path = save(gzipSync(`time,op,key,note\n${'0,get,a,\n'.repeat(600_000)}${long.join('')}`));
   const source = new URL(
-    '../../../lib/benchmarking/engine/plan/requests/request-file.ts',
+    '../../../lib/benchmarking/plan/requests/request-file.ts',
     import.meta.url,
   );
   const script = `

@@ -1,9 +1,6 @@
 /** The rule by which shrinking recognizes the failure that it started from. */
 import test from 'ava';
-import {
-  isSameFailure,
-  type Problem,
-} from '../../../lib/benchmarking/engine/trial/same-failure.ts';
+import { isSameFailure, type Problem } from '../../../lib/search/trial/same-failure.ts';
 
 const verify = (text: string, ...keyWords: string[]): Problem => ({
   kind: 'verify',

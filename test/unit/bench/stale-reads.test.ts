@@ -4,7 +4,7 @@ import test from 'ava';
 import {
   type StoredRecord,
   WriteTracker,
-} from '../../../lib/benchmarking/engine/workloads/consistency/write-tracker.ts';
+} from '../../../lib/benchmarking/workloads/consistency/write-tracker.ts';
 import '../../helpers/runner/same-cases.ts';
 
 /** Returns a time that is later than every earlier event, and earlier than every later one. */

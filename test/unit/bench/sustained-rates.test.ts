@@ -1,12 +1,12 @@
 /** The test of whether a rate is sustained, and the schedules of rates, on stores with a known capacity. */
 import test from 'ava';
-import { compareSessions } from '../../../lib/benchmarking/engine/modes/comparison.ts';
-import { runStep } from '../../../lib/benchmarking/engine/modes/run-step.ts';
-import type { BenchArguments } from '../../../lib/benchmarking/engine/options/arguments.ts';
-import { parseSlo } from '../../../lib/benchmarking/engine/options/objective.ts';
-import { loadNoticesOf } from '../../../lib/benchmarking/engine/report/load-notices.ts';
-import { Timeline } from '../../../lib/benchmarking/engine/run/timeline/timeline.ts';
-import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
+import { compareSessions } from '../../../lib/benchmarking/modes/comparison.ts';
+import { runStep } from '../../../lib/benchmarking/modes/run-step.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/options/arguments.ts';
+import { parseSlo } from '../../../lib/benchmarking/options/objective.ts';
+import { loadNoticesOf } from '../../../lib/benchmarking/report/load-notices.ts';
+import { Timeline } from '../../../lib/benchmarking/run/timeline/timeline.ts';
+import type { BenchStore } from '../../../lib/benchmarking/targets/store.ts';
 import { planOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
 

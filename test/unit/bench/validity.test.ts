@@ -1,19 +1,19 @@
 /** Work that did not happen never counts as a valid benchmark result. */
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { createPlan } from '../../../lib/benchmarking/engine/plan/plan.ts';
-import { createSessions, type Session } from '../../../lib/benchmarking/engine/run/session.ts';
-import { openSqlite } from '../../../lib/benchmarking/engine/targets/sqlite.ts';
-import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
-import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { createPlan } from '../../../lib/benchmarking/plan/plan.ts';
+import { createSessions, type Session } from '../../../lib/benchmarking/run/session.ts';
+import { openSqlite } from '../../../lib/benchmarking/targets/sqlite.ts';
+import type { BenchStore } from '../../../lib/benchmarking/targets/store.ts';
+import { phaseJudge } from '../../../lib/benchmarking/verdicts/judge-phase.ts';
 import {
   checkLoadedRecords,
   invalidityOf,
   validityNoticesOf,
-} from '../../../lib/benchmarking/engine/verdicts/validity.ts';
-import { complete } from '../../../lib/benchmarking/engine/workloads/module/completion.ts';
-import { loadWorkloadModules } from '../../../lib/benchmarking/engine/workloads/module/load.ts';
-import { StoreError } from '../../../lib/benchmarking/engine/workloads/store-error.ts';
+} from '../../../lib/benchmarking/verdicts/validity.ts';
+import { complete } from '../../../lib/benchmarking/workloads/module/completion.ts';
+import { loadWorkloadModules } from '../../../lib/benchmarking/workloads/module/load.ts';
+import { StoreError } from '../../../lib/benchmarking/workloads/store-error.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 async function sessionOf(

@@ -1,10 +1,10 @@
 /** The placement of a benchmark's clients in a cluster with zones. */
 import test, { type ExecutionContext } from 'ava';
-import { Session } from '../../../lib/benchmarking/engine/run/session.ts';
-import { ringletTarget } from '../../../lib/benchmarking/engine/targets/ringlet.ts';
-import { zoneClients } from '../../../lib/benchmarking/engine/targets/zone-clients.ts';
-import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
-import { locationNoticesOf } from '../../../lib/benchmarking/engine/verdicts/notices.ts';
+import { Session } from '../../../lib/benchmarking/run/session.ts';
+import { ringletTarget } from '../../../lib/benchmarking/targets/ringlet.ts';
+import { zoneClients } from '../../../lib/benchmarking/targets/zone-clients.ts';
+import { phaseJudge } from '../../../lib/benchmarking/verdicts/judge-phase.ts';
+import { locationNoticesOf } from '../../../lib/benchmarking/verdicts/notices.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { planOf } from '../../helpers/load/bench-session.ts';
 

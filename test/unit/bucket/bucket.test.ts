@@ -3,9 +3,9 @@
  * §4.4, §4.5).
  */
 import test from 'ava';
-import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
-import type { Entry } from '../../../lib/client/bucket/entry.ts';
-import type { BucketOptions } from '../../../lib/client/bucket/options.ts';
+import type { Bucket } from '../../../lib/buckets/bucket.ts';
+import type { Entry } from '../../../lib/buckets/entry.ts';
+import type { BucketOptions } from '../../../lib/buckets/options.ts';
 import { bucketPrefix, recordKey } from '../../../lib/core/base/address.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
@@ -13,7 +13,7 @@ import { json } from '../../../lib/core/base/json.ts';
 import type { Key } from '../../../lib/core/base/key.ts';
 import { type ErrorCode, isRingletError } from '../../../lib/core/errors.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 const seed = 7;
 

@@ -8,7 +8,7 @@ import { string } from '../../../lib/core/base/codecs.ts';
 import { ClusterMap, environmentOfMap } from '../../../lib/maps/api/public/cluster-map.ts';
 import type { MapEnvironment } from '../../../lib/maps/contract/store/map-environment.ts';
 import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 /** Creates a cluster with one key whose first `damagedCount` replicas are corrupt. */
 async function openDamaged(damagedCount: number) {

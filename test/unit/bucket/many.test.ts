@@ -1,10 +1,10 @@
 /** Other requests of buckets: `has`, `getMany`, `batch`, `ifContext` and retried updates. */
 import test from 'ava';
-import type { BucketOptions } from '../../../lib/client/bucket/options.ts';
+import type { BucketOptions } from '../../../lib/buckets/options.ts';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 const seed = 7;
 

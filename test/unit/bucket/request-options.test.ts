@@ -10,7 +10,7 @@ import type {
   requestOptionNames,
   setOptionNames,
   updateOptionNames,
-} from '../../../lib/client/bucket/options.ts';
+} from '../../../lib/buckets/options.ts';
 import {
   type ClientGet,
   type ClientPut,

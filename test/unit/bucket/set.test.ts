@@ -3,15 +3,15 @@
  * makes for one key take effect in their order.
  */
 import test from 'ava';
-import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
-import type { BucketOptions } from '../../../lib/client/bucket/options.ts';
+import type { Bucket } from '../../../lib/buckets/bucket.ts';
+import type { BucketOptions } from '../../../lib/buckets/options.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import {
   SimulatedCluster,
   type SimulatedClusterOptions,
-} from '../../../lib/sim/simulated-cluster.ts';
+} from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 const replication = { n: 3, r: 2, w: 2, strict: true };
 

@@ -1,6 +1,6 @@
 /** Tests the structured codec, which stores types that JSON cannot represent. */
 import test from 'ava';
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { structured } from '../../../lib/adapters/structured.ts';
 
 const codec = structured<unknown>();
 const roundTrip = <T>(value: T) => codec.decode(codec.encode(value)) as T;

@@ -137,7 +137,8 @@ test('a source file affects its area, its mutants and their tests, but no other 
     test: detector,
   } = gallery.find(
     ({ changes, test }) =>
-      changes[0]!.file.startsWith('workers/backup/') && test?.file.startsWith('test/threads/'),
+      changes[0]!.file.startsWith('workers/storage/backup/') &&
+      test?.file.startsWith('test/threads/'),
   )!;
   const affected = affectedBy(changes[0]!.file);
   t.true(affected.includes('restore-kills') && affected.includes(`mutant:${id}`));

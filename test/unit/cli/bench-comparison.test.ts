@@ -1,20 +1,20 @@
 /** The comparison driver of `ringlet bench`, and the parts of `--against` that need no server. */
 
 import test from 'ava';
-import { ROUND_COUNT } from '../../../lib/benchmarking/engine/modes/comparison.ts';
-import { runComparison } from '../../../lib/benchmarking/engine/modes/comparison-run.ts';
-import { parseTargets } from '../../../lib/benchmarking/engine/plan/addresses.ts';
-import type { BenchPlan } from '../../../lib/benchmarking/engine/plan/plan.ts';
-import { createPlan } from '../../../lib/benchmarking/engine/plan/plan.ts';
-import { createSessions, failureOf } from '../../../lib/benchmarking/engine/run/session.ts';
-import { openSqlite } from '../../../lib/benchmarking/engine/targets/sqlite.ts';
-import type { Target } from '../../../lib/benchmarking/engine/targets/target.ts';
-import { WriteBatcher } from '../../../lib/benchmarking/engine/targets/write-batcher.ts';
-import type { SettingFigures } from '../../../lib/benchmarking/engine/verdicts/comparison-figures.ts';
-import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
-import { loadWorkloadModules } from '../../../lib/benchmarking/engine/workloads/module/load.ts';
-import { parseReply } from '../../../lib/benchmarking/engine/workloads/redis-reply.ts';
-import { StoreError } from '../../../lib/benchmarking/engine/workloads/store-error.ts';
+import { ROUND_COUNT } from '../../../lib/benchmarking/modes/comparison.ts';
+import { runComparison } from '../../../lib/benchmarking/modes/comparison-run.ts';
+import { parseTargets } from '../../../lib/benchmarking/plan/addresses.ts';
+import type { BenchPlan } from '../../../lib/benchmarking/plan/plan.ts';
+import { createPlan } from '../../../lib/benchmarking/plan/plan.ts';
+import { createSessions, failureOf } from '../../../lib/benchmarking/run/session.ts';
+import { openSqlite } from '../../../lib/benchmarking/targets/sqlite.ts';
+import type { Target } from '../../../lib/benchmarking/targets/target.ts';
+import { WriteBatcher } from '../../../lib/benchmarking/targets/write-batcher.ts';
+import type { SettingFigures } from '../../../lib/benchmarking/verdicts/comparison-figures.ts';
+import { phaseJudge } from '../../../lib/benchmarking/verdicts/judge-phase.ts';
+import { loadWorkloadModules } from '../../../lib/benchmarking/workloads/module/load.ts';
+import { parseReply } from '../../../lib/benchmarking/workloads/redis-reply.ts';
+import { StoreError } from '../../../lib/benchmarking/workloads/store-error.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 const never = { signal: new AbortController().signal };

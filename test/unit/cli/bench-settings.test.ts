@@ -2,27 +2,21 @@
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { Command, InvalidArgumentError } from 'commander';
-import type { BenchArguments } from '../../../lib/benchmarking/engine/options/arguments.ts';
-import {
-  settingText,
-  sideArguments,
-} from '../../../lib/benchmarking/engine/options/compared-settings.ts';
-import { sharesOf } from '../../../lib/benchmarking/engine/plan/descriptions.ts';
-import { checkSides } from '../../../lib/benchmarking/engine/plan/side-checks.ts';
-import { reproducingCommand } from '../../../lib/benchmarking/engine/report/command.ts';
-import {
-  describeClients,
-  describeRecords,
-} from '../../../lib/benchmarking/engine/report/conditions.ts';
-import { createSessions } from '../../../lib/benchmarking/engine/run/session.ts';
-import { withRingletTargets } from '../../../lib/benchmarking/engine/targets/ringlet.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/options/arguments.ts';
+import { settingText, sideArguments } from '../../../lib/benchmarking/options/compared-settings.ts';
+import { sharesOf } from '../../../lib/benchmarking/plan/descriptions.ts';
+import { checkSides } from '../../../lib/benchmarking/plan/side-checks.ts';
+import { reproducingCommand } from '../../../lib/benchmarking/report/command.ts';
+import { describeClients, describeRecords } from '../../../lib/benchmarking/report/conditions.ts';
+import { createSessions } from '../../../lib/benchmarking/run/session.ts';
+import { withRingletTargets } from '../../../lib/benchmarking/targets/ringlet.ts';
 import { parseComparison as parseWith } from '../../../lib/cli/bench-compare.ts';
 import { addBenchOptions } from '../../../lib/cli/bench-options.ts';
 import { addClusterOptions } from '../../../lib/terminal/options.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { planOf } from '../../helpers/load/bench-session.ts';
 import '../../helpers/runner/same-cases.ts';
-import { phaseJudge } from '../../../lib/benchmarking/engine/verdicts/judge-phase.ts';
+import { phaseJudge } from '../../../lib/benchmarking/verdicts/judge-phase.ts';
 
 const createCommand = () => addClusterOptions(addBenchOptions(new Command().exitOverride()));
 const parseComparison = parseWith.bind(null, createCommand().options);

@@ -4,18 +4,18 @@ import os from 'node:os';
 import path from 'node:path';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { defaultDurationOf, readTimeline } from '../../../lib/benchmarking/engine/plan/events.ts';
-import { timelineChartOf } from '../../../lib/benchmarking/engine/report/timeline/chart.ts';
-import { Series } from '../../../lib/benchmarking/engine/run/timeline/series.ts';
+import { defaultDurationOf, readTimeline } from '../../../lib/benchmarking/plan/events.ts';
+import { timelineChartOf } from '../../../lib/benchmarking/report/timeline/chart.ts';
+import { Series } from '../../../lib/benchmarking/run/timeline/series.ts';
 import {
   FAILED_RANGE_COUNT_MAX,
   RecordHistory,
-} from '../../../lib/benchmarking/engine/workloads/consistency/record-history.ts';
+} from '../../../lib/benchmarking/workloads/consistency/record-history.ts';
 import {
   type StoredRecord,
   WriteTracker,
-} from '../../../lib/benchmarking/engine/workloads/consistency/write-tracker.ts';
-import { delayOf, Player } from '../../../lib/scenarios/player.ts';
+} from '../../../lib/benchmarking/workloads/consistency/write-tracker.ts';
+import { delayOf, Player } from '../../../lib/faults/player.ts';
 import '../../helpers/runner/same-cases.ts';
 import { drawFigure } from '../../../lib/benchmarking/charts/line-chart.ts';
 

@@ -1,11 +1,11 @@
 /** `ringlet bench`, on a store in memory. */
 
 import test from 'ava';
-import { bucketStore } from '../../../lib/benchmarking/engine/targets/store.ts';
+import { bucketStore } from '../../../lib/benchmarking/targets/store.ts';
 import {
   compare,
   describeDifference,
-} from '../../../lib/benchmarking/engine/verdicts/comparison-figures.ts';
+} from '../../../lib/benchmarking/verdicts/comparison-figures.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 import { runOf, sessionOf } from '../../helpers/load/bench-session.ts';
 

@@ -1,17 +1,17 @@
 /** The faults that `chaos` draws, and the moves that shrink a timeline. */
 import test from 'ava';
-import { parseEvent } from '../../../lib/benchmarking/engine/plan/events.ts';
+import { parseEvent } from '../../../lib/benchmarking/plan/events.ts';
 import {
   ClusterState,
   selectedIdsOf,
-} from '../../../lib/benchmarking/engine/run/timeline/cluster-state.ts';
+} from '../../../lib/benchmarking/run/timeline/cluster-state.ts';
+import { drawChaos, parseChaos } from '../../../lib/faults/chaos.ts';
+import { parseFault } from '../../../lib/faults/parse-fault.ts';
+import { faultAt } from '../../../lib/faults/player.ts';
+import { type RunCase, timelineMoves } from '../../../lib/faults/timeline-moves.ts';
+import { Topology } from '../../../lib/faults/topology.ts';
 import { parseCommand } from '../../../lib/local-cluster/repl/repl.ts';
-import { drawChaos, parseChaos } from '../../../lib/scenarios/chaos.ts';
-import { parseFault } from '../../../lib/scenarios/parse-fault.ts';
-import { faultAt } from '../../../lib/scenarios/player.ts';
-import { type RunCase, timelineMoves } from '../../../lib/scenarios/timeline-moves.ts';
-import { Topology } from '../../../lib/scenarios/topology.ts';
-import { shrink, shrinkSteps } from '../../../lib/sim/shrinker.ts';
+import { shrink, shrinkSteps } from '../../../lib/simulator/shared/shrinker.ts';
 
 const nodesOf = (count: number, zoneCount = 0) =>
   Array.from({ length: count }, (_, index) => ({

@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import test from 'ava';
 import { diagnoseObservation } from '../../../lib/testing/try/findings/diagnose-requests.ts';
-import { SourceCode } from '../../../lib/testing/try/findings/source-code.ts';
+import { SourceCode } from '../../../lib/testing/try/source-code.ts';
 import type { Observation } from '../../../lib/testing/try/trial/observations.ts';
 
 const page = 'const page = await db.scan(input);';

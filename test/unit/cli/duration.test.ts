@@ -1,7 +1,7 @@
 /** Options, the REPL and timelines accept the same forms of a duration. */
 import test from 'ava';
-import { parseSlo } from '../../../lib/benchmarking/engine/options/objective.ts';
-import { readTimeline } from '../../../lib/benchmarking/engine/plan/events.ts';
+import { parseSlo } from '../../../lib/benchmarking/options/objective.ts';
+import { readTimeline } from '../../../lib/benchmarking/plan/events.ts';
 import { durationMs, durationSeconds, parseDurationMs } from '../../../lib/terminal/duration.ts';
 import { parseSettings } from '../../../lib/terminal/settings.ts';
 

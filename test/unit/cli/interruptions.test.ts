@@ -1,11 +1,8 @@
 /** A story says where the kill or pause of an instance has interrupted an operation. */
 import test from 'ava';
-import type { ModuleCall } from '../../../lib/benchmarking/engine/trial/call-log.ts';
-import {
-  interruptionsOf,
-  periodsOf,
-} from '../../../lib/benchmarking/engine/trial/interruptions.ts';
-import { parseFault } from '../../../lib/scenarios/parse-fault.ts';
+import { parseFault } from '../../../lib/faults/parse-fault.ts';
+import type { ModuleCall } from '../../../lib/search/trial/call-log.ts';
+import { interruptionsOf, periodsOf } from '../../../lib/search/trial/interruptions.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 

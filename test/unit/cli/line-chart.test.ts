@@ -7,9 +7,9 @@ import {
   type Panel,
   type Point,
 } from '../../../lib/benchmarking/charts/line-chart.ts';
-import { drawLineChart } from '../../../lib/benchmarking/engine/report/line-chart.ts';
-import { timelineChartOf } from '../../../lib/benchmarking/engine/report/timeline/chart.ts';
-import type { SeriesPoint } from '../../../lib/benchmarking/engine/run/timeline/series.ts';
+import { drawLineChart } from '../../../lib/benchmarking/report/line-chart.ts';
+import { timelineChartOf } from '../../../lib/benchmarking/report/timeline/chart.ts';
+import type { SeriesPoint } from '../../../lib/benchmarking/run/timeline/series.ts';
 
 const panel: Panel = {
   y: { label: 'Latency (ms)', scale: 'logarithmic' },

@@ -12,7 +12,7 @@ import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
 import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import { ClusterMap } from '../../../lib/maps/api/public/cluster-map.ts';
 import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import { openReplCluster } from '../../helpers/command/repl-cluster.ts';
 import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';
 

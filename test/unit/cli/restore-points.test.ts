@@ -3,8 +3,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { RestorePoints } from '../../../lib/cli/continuous-backup/restore-points.ts';
-import { timedName } from '../../../workers/backup/writer/backup-retention.ts';
 import type { Follower } from '../../../workers/internal.ts';
+import { timedName } from '../../../workers/storage/backup/writer/backup-retention.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 test('a restore point is due after the interval, unless the last one has the same content', async (t) => {

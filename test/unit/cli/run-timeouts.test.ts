@@ -1,7 +1,7 @@
 /** A seed's timeout counts its share of the CPU time, so a starved simulation is not reported as hung. */
 import { mock } from 'node:test';
 import test from 'ava';
-import { RunTimeouts } from '../../../lib/cli/seed-runner/run-timeouts.ts';
+import { RunTimeouts } from '../../../lib/search/run-timeouts.ts';
 
 test('a timeout ignores elapsed time, and the CPU time of other tasks', (t) => {
   mock.timers.enable({ apis: ['setInterval', 'setTimeout'] });

@@ -2,26 +2,22 @@
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { InvalidArgumentError } from 'commander';
-import type { Arrivals } from '../../../lib/benchmarking/engine/options/arguments.ts';
+import type { Arrivals } from '../../../lib/benchmarking/options/arguments.ts';
 import {
   describeSlo,
   parseSlo,
   resolveObjectives,
-} from '../../../lib/benchmarking/engine/options/objective.ts';
-import { notesOf } from '../../../lib/benchmarking/engine/report/slo/outcome.ts';
-import { Measurement } from '../../../lib/benchmarking/engine/run/measurement.ts';
-import { type Failure, StepRecorder } from '../../../lib/benchmarking/engine/run/step-recorder.ts';
-import { operationsNeeded } from '../../../lib/benchmarking/engine/verdicts/slo/judge-slo.ts';
-import {
-  PRECISION,
-  STEPS_MAX,
-  searchRate,
-} from '../../../lib/benchmarking/engine/verdicts/slo/search.ts';
-import { prepareStep } from '../../../lib/benchmarking/engine/verdicts/slo/step.ts';
-import { NodeLoad } from '../../../lib/benchmarking/engine/workloads/probes/node-load.ts';
+} from '../../../lib/benchmarking/options/objective.ts';
+import { notesOf } from '../../../lib/benchmarking/report/slo/outcome.ts';
+import { Measurement } from '../../../lib/benchmarking/run/measurement.ts';
+import { type Failure, StepRecorder } from '../../../lib/benchmarking/run/step-recorder.ts';
+import { operationsNeeded } from '../../../lib/benchmarking/verdicts/slo/judge-slo.ts';
+import { PRECISION, STEPS_MAX, searchRate } from '../../../lib/benchmarking/verdicts/slo/search.ts';
+import { prepareStep } from '../../../lib/benchmarking/verdicts/slo/step.ts';
+import { NodeLoad } from '../../../lib/benchmarking/workloads/probes/node-load.ts';
 import { planOf } from '../../helpers/load/bench-session.ts';
 import '../../helpers/runner/same-cases.ts';
-import { judgeSlo } from '../../../lib/benchmarking/engine/verdicts/slo/judge-slo.ts';
+import { judgeSlo } from '../../../lib/benchmarking/verdicts/slo/judge-slo.ts';
 
 test('an SLO accepts several percentiles, units and operators', (t) => {
   t.deepEqual(parseSlo(' P50 <= 250 us,p99.9<.3s', parseSlo('p99<20ms')), [

@@ -5,7 +5,7 @@ import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import '../../helpers/runner/same-cases.ts';
 import { traceRead } from '../../../lib/testing/try/findings/read-usage.ts';
-import { SourceCode } from '../../../lib/testing/try/findings/source-code.ts';
+import { SourceCode } from '../../../lib/testing/try/source-code.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 /** Each case is the body of a function, in which `|` separates the lines. */

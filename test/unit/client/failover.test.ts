@@ -1,6 +1,6 @@
 /** Requests continue on another node when their coordinator stops or freezes, and take effect once. */
 import test from 'ava';
-import { Counters } from '../../../lib/client/bucket/counters.ts';
+import { Counters } from '../../../lib/buckets/counters.ts';
 import { rejectionOfRequest } from '../../../lib/core/protocol/rejections.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import { DirectWriteClient } from '../../helpers/protocol/direct-write-client.ts';

@@ -1,6 +1,6 @@
 /** Tests session guarantees across coordinators, failures and tombstone GC, and session tokens. */
 import test from 'ava';
-import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import type { Bucket } from '../../../lib/buckets/bucket.ts';
 import { Session } from '../../../lib/client/session.ts';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';

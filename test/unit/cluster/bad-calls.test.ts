@@ -5,7 +5,7 @@
 import test from 'ava';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { Cluster, RingletError, string } from '../../../lib/index.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import {
   checkRows,
   createWorld,

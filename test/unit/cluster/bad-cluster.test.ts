@@ -8,7 +8,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test from 'ava';
 import { Cluster, type ErrorCode } from '../../../lib/index.ts';
-import { checkSqliteVersion } from '../../../workers/store/store-file.ts';
+import { checkSqliteVersion } from '../../../workers/storage/store/store-file.ts';
 import { assertUnbundled, explainMissingFile } from '../../../workers/thread/assert-unbundled.ts';
 import { refused, wrong } from '../../helpers/cluster/bad-input.ts';
 

@@ -11,7 +11,7 @@ import {
   type VersionVector,
 } from '../../../lib/core/clock/version-vector.ts';
 import type { Cluster, ErrorCode } from '../../../lib/index.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import {
   checkRows,
   createWorld,

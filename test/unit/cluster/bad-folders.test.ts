@@ -10,7 +10,7 @@ import { crc32 } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { Cluster, type ClusterOptions, type ErrorCode, string } from '../../../lib/index.ts';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
 import { refused } from '../../helpers/cluster/bad-input.ts';
 import { randomBytes } from '../../helpers/store/filled-store.ts';
 import { neverIdle } from '../../helpers/store/never-idle.ts';

@@ -6,7 +6,7 @@ import { splitRecordKey } from '../../../lib/core/base/address.ts';
 import { ClusterMap } from '../../../lib/maps/api/public/cluster-map.ts';
 import { transact } from '../../../lib/maps/api/transactions/transact.ts';
 import { openItems } from '../../../lib/maps/sequencer/access/open-items.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import { wrapClient } from '../../helpers/cluster/wrap-client.ts';
 
 /** Exports as a process does that has just opened the cluster. */

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 function open() {
   const cluster = SimulatedCluster.open({

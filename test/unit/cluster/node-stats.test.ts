@@ -1,7 +1,7 @@
 /** The exact values of a node's counters, which vary with timing on real threads. */
 import test from 'ava';
 import { string } from '../../../lib/core/base/codecs.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import { keysOf, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
 
 test('each write is coordinated once and stored on every replica', async (t) => {

@@ -4,9 +4,9 @@ import test from 'ava';
 import type { Trace } from '../../../lib/cluster/trace.ts';
 import type { TraceOptions } from '../../../lib/cluster/tracing.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
-import { describeFailure, simulate } from '../../../lib/sim/simulate.ts';
-import type { SimulatedSession } from '../../../lib/sim/simulate-options.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { describeFailure, simulate } from '../../../lib/simulator/model-host/simulate.ts';
+import type { SimulatedSession } from '../../../lib/simulator/model-host/simulate-options.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import { ScriptedProbe } from '../../helpers/cluster/scripted-probe.ts';
 
 /** Opens a cluster in which the first live node of a preference list coordinates. */

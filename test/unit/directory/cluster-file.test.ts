@@ -10,8 +10,8 @@ import {
   type ClusterFile,
   findCluster,
   textOfCluster,
-} from '../../../workers/directory/cluster-file.ts';
-import { searchCluster } from '../../../workers/directory/cluster-search.ts';
+} from '../../../workers/storage/directory/cluster-file.ts';
+import { searchCluster } from '../../../workers/storage/directory/cluster-search.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

@@ -2,14 +2,14 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { acceptLosses } from '../../../workers/directory/accept-losses.ts';
+import { acceptLosses } from '../../../workers/storage/directory/accept-losses.ts';
 import {
   type ClusterFile,
   findCluster,
   writeCluster,
-} from '../../../workers/directory/cluster-file.ts';
-import { hasDiverged, searchCluster } from '../../../workers/directory/cluster-search.ts';
-import { openDataDirectory } from '../../../workers/directory/data-directory.ts';
+} from '../../../workers/storage/directory/cluster-file.ts';
+import { hasDiverged, searchCluster } from '../../../workers/storage/directory/cluster-search.ts';
+import { openDataDirectory } from '../../../workers/storage/directory/data-directory.ts';
 import { unmount } from '../../helpers/store/several-folders.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

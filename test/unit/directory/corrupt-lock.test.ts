@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { findOwner, lockDirectory } from '../../../workers/directory/directory-lock.ts';
+import { findOwner, lockDirectory } from '../../../workers/storage/directory/directory-lock.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const HEADER_BYTES = 108;

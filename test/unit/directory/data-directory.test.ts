@@ -10,20 +10,20 @@ import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { CopyWriter } from '../../../workers/backup/writer/copy-writer.ts';
-import type { ClusterShape } from '../../../workers/directory/cluster-file.ts';
+import { CopyWriter } from '../../../workers/storage/backup/writer/copy-writer.ts';
+import type { ClusterShape } from '../../../workers/storage/directory/cluster-file.ts';
 import {
   type DataDirectory,
   openDataDirectory,
-} from '../../../workers/directory/data-directory.ts';
+} from '../../../workers/storage/directory/data-directory.ts';
 import {
   LABEL_FILE,
   labelTemporary,
   removeAbandonedDirectories,
   touchFiles,
-} from '../../../workers/directory/held-directory.ts';
-import type { ShapeOptions } from '../../../workers/directory/matching-cluster.ts';
-import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
+} from '../../../workers/storage/directory/held-directory.ts';
+import type { ShapeOptions } from '../../../workers/storage/directory/matching-cluster.ts';
+import { HighWaterMarkFile } from '../../../workers/storage/store/high-water-mark.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import { SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
 
@@ -95,7 +95,7 @@ test('a temporary data directory is removed on close', (t) => {
 
 test('the temporary directory of a killed process is cleaned up by another process', async (t) => {
   const parent = temporaryFolder(t);
-  const module = new URL('../../../workers/directory/held-directory.ts', import.meta.url);
+  const module = new URL('../../../workers/storage/directory/held-directory.ts', import.meta.url);
   const program = `
     import { openTemporaryDirectory } from ${JSON.stringify(module)};
     openTemporaryDirectory();
@@ -334,7 +334,8 @@ test('a process cannot open a data directory twice at the same time', (t) => {
 
 test("the lock error reports the owner's PID, and the lock is released when that process dies", async (t) => {
   const folder = temporaryFolder(t);
-  const module = new URL('../../../workers/directory/data-directory.ts', import.meta.url).href;
+  const module = new URL('../../../workers/storage/directory/data-directory.ts', import.meta.url)
+    .href;
   const program = `
     import { openDataDirectory } from ${JSON.stringify(module)};
     openDataDirectory(${JSON.stringify(folder)}, ${JSON.stringify(options)});

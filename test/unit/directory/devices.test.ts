@@ -2,7 +2,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { devicesOf, isUnmounted, mountPointOf } from '../../../workers/directory/devices.ts';
+import {
+  devicesOf,
+  isUnmounted,
+  mountPointOf,
+} from '../../../workers/storage/directory/devices.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

@@ -16,8 +16,8 @@ import {
   findOwner,
   lockDirectory,
   registerOpen,
-} from '../../../workers/directory/directory-lock.ts';
-import { awaitOwnerExit } from '../../../workers/directory/owner-exit.ts';
+} from '../../../workers/storage/directory/directory-lock.ts';
+import { awaitOwnerExit } from '../../../workers/storage/directory/owner-exit.ts';
 import { startTimeOf } from '../../../workers/system/processes.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
@@ -27,7 +27,8 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 const posixTest = needing('a POSIX system', process.platform !== 'win32', test);
 
 const require = createRequire(import.meta.url);
-const module = new URL('../../../workers/directory/directory-lock.ts', import.meta.url).href;
+const module = new URL('../../../workers/storage/directory/directory-lock.ts', import.meta.url)
+  .href;
 const isLinux = process.platform === 'linux';
 
 /** Returns a directory that has been opened before, so that it has a lock file. */
@@ -218,7 +219,9 @@ test('a directory locked by a worker thread excludes other threads until that wo
 test('the directory lock excludes a second instance of the package in the same process', async (t) => {
   const directory = usedDirectory(t);
   const lock = lockDirectory(directory);
-  const other = await import('../../../workers/directory/directory-lock.ts?other' as string);
+  const other = await import(
+    '../../../workers/storage/directory/directory-lock.ts?other' as string
+  );
   t.is(other.registerOpen(directory), null);
   lock.close();
   const forget = other.registerOpen(directory);

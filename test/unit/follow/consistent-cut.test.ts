@@ -5,14 +5,14 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { readToConsistentCut } from '../../../workers/backup/follow/consistent-cut.ts';
-import { CopiedStore } from '../../../workers/backup/follow/copied-store.ts';
-import { LogAppender } from '../../../workers/backup/follow/log-appender.ts';
-import { LogTail, type TailPosition } from '../../../workers/backup/follow/log-tail.ts';
-import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
-import { runBlocking } from '../../../workers/wal/disk-steps.ts';
-import { PAUSE_FILE } from '../../../workers/wal/pause-request.ts';
-import { seedOf, WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
+import { readToConsistentCut } from '../../../workers/storage/backup/follow/consistent-cut.ts';
+import { CopiedStore } from '../../../workers/storage/backup/follow/copied-store.ts';
+import { LogAppender } from '../../../workers/storage/backup/follow/log-appender.ts';
+import { LogTail, type TailPosition } from '../../../workers/storage/backup/follow/log-tail.ts';
+import { HighWaterMarkFile } from '../../../workers/storage/store/high-water-mark.ts';
+import { runBlocking } from '../../../workers/storage/wal/disk-steps.ts';
+import { PAUSE_FILE } from '../../../workers/storage/wal/pause-request.ts';
+import { seedOf, WriteAheadLog } from '../../../workers/storage/wal/write-ahead-log.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 

@@ -2,11 +2,14 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { readManifest, writeManifest } from '../../../workers/backup/follow/copy-manifest.ts';
+import {
+  readManifest,
+  writeManifest,
+} from '../../../workers/storage/backup/follow/copy-manifest.ts';
 import {
   BACKUP_MANIFEST,
   readBackupManifest,
-} from '../../../workers/directory/manifest/backup-manifest.ts';
+} from '../../../workers/storage/directory/manifest/backup-manifest.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 for (const format of [1, 2, 3, 4]) {

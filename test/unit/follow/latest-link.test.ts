@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { LatestLink } from '../../../workers/backup/follow/latest-link.ts';
+import { LatestLink } from '../../../workers/storage/backup/follow/latest-link.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 /** On Unix, Node.js creates a symbolic link with an absolute path when it is asked for a junction. */

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { quote } from '../../../lib/core/errors.ts';
-import { createTemporarySnapshot } from '../../../workers/backup/snapshot/temporary-snapshot.ts';
+import { createTemporarySnapshot } from '../../../workers/storage/backup/snapshot/temporary-snapshot.ts';
 import { fillFolder } from '../../helpers/store/data-folder.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 

@@ -7,8 +7,8 @@ import {
   deleteOldBackups,
   newTimedName,
   timedName,
-} from '../../../workers/backup/writer/backup-retention.ts';
-import { timedNames } from '../../../workers/directory/backup-target.ts';
+} from '../../../workers/storage/backup/writer/backup-retention.ts';
+import { timedNames } from '../../../workers/storage/directory/backup-target.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const OWN = '{"clusterId":"own"}';

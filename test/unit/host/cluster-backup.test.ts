@@ -3,9 +3,9 @@ import fs from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
-import { backUpCluster } from '../../../workers/backup/online/cluster-backup.ts';
-import { newCluster } from '../../../workers/directory/cluster-file.ts';
+import { backUpCluster } from '../../../workers/host/backup/cluster-backup.ts';
 import { HostPhase } from '../../../workers/host/host-state.ts';
+import { newCluster } from '../../../workers/storage/directory/cluster-file.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const nodes = ['a', 'b'].map((id) => ({ id, weight: 1, rack: null }));

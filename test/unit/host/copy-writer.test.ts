@@ -2,11 +2,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { CopyProgress } from '../../../workers/backup/writer/copy-progress.ts';
-import { CopyWriter } from '../../../workers/backup/writer/copy-writer.ts';
-import { findCluster, newCluster } from '../../../workers/directory/cluster-file.ts';
-import { openDataDirectory } from '../../../workers/directory/data-directory.ts';
-import { UNFINISHED_FILE } from '../../../workers/directory/directory-names.ts';
+import { CopyProgress } from '../../../workers/storage/backup/writer/copy-progress.ts';
+import { CopyWriter } from '../../../workers/storage/backup/writer/copy-writer.ts';
+import { findCluster, newCluster } from '../../../workers/storage/directory/cluster-file.ts';
+import { openDataDirectory } from '../../../workers/storage/directory/data-directory.ts';
+import { UNFINISHED_FILE } from '../../../workers/storage/directory/directory-names.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import {
   type FolderImage,

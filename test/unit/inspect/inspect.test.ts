@@ -19,8 +19,8 @@ import {
   type NodeReport,
   type Opening,
   surveyDirectory,
-} from '../../../workers/inspect/inspect.ts';
-import { copyStore } from '../../../workers/store/store-copy.ts';
+} from '../../../workers/storage/inspect/inspect.ts';
+import { copyStore } from '../../../workers/storage/store/store-copy.ts';
 import {
   FILLED_COMMITS,
   FILLED_COUNT,

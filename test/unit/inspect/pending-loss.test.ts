@@ -4,11 +4,15 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { lossOf } from '../../../lib/core/store/opening.ts';
 import { queueOfMap } from '../../../lib/jobs/find-queues.ts';
-import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
-import { findLosses, inspectNode, surveyDirectory } from '../../../workers/inspect/inspect.ts';
-import { acceptLostRecords } from '../../../workers/recover/accept-lost-records.ts';
-import { type NodeStoreOptions, openNodeStore } from '../../../workers/store/open-store.ts';
-import { copyClosedStore } from '../../../workers/store/store-backup.ts';
+import { storeFilesIn } from '../../../workers/storage/directory/directory-names.ts';
+import {
+  findLosses,
+  inspectNode,
+  surveyDirectory,
+} from '../../../workers/storage/inspect/inspect.ts';
+import { acceptLostRecords } from '../../../workers/storage/recover/accept-lost-records.ts';
+import { type NodeStoreOptions, openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { copyClosedStore } from '../../../workers/storage/store/store-backup.ts';
 import { readBootId } from '../../../workers/system/boot-id.ts';
 import { fillFolder } from '../../helpers/store/data-folder.ts';
 import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';

@@ -6,7 +6,7 @@ import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
 import { Admission } from '../../../lib/maps/contract/admission/admission.ts';
 import { Read } from '../../../lib/maps/contract/order/call.ts';
-import { VirtualLoop } from '../../../lib/virtual-host/virtual-loop.ts';
+import { VirtualLoop } from '../../../lib/simulator/real-host/virtual-loop.ts';
 
 const TIMEOUT_MS = 1000;
 const items = [{ partition: 0 as PartitionId, recordKey: recordKey(mapPrefix('m'), 'k') }];

@@ -1,6 +1,6 @@
 /** Tests queries on an index that has many stale entries. */
 import test from 'ava';
-import { keyAfterPrefix } from '../../../lib/client/bucket/scan.ts';
+import { keyAfterPrefix } from '../../../lib/client/scans/scan.ts';
 import {
   indexPrefix,
   type PartitionId,

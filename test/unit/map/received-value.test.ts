@@ -1,6 +1,6 @@
 /** Tests that every modification of a received value is detected, and nothing else. */
 import test from 'ava';
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { structured } from '../../../lib/adapters/structured.ts';
 import type { Codec } from '../../../lib/index.ts';
 import { ReceivedValue } from '../../../lib/maps/api/format/received-value.ts';
 

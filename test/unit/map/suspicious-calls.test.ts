@@ -1,8 +1,8 @@
 /** Tests that each suspicious call fails without any change. */
 
 import test from 'ava';
-import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
-import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { structured } from '../../../lib/adapters/structured.ts';
 import { Counters, type IndexQuery, json, SimulatedCluster } from '../../../lib/simulator.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';

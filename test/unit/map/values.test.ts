@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { bytes } from '../../../lib/core/base/codecs.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 /** Calls that write `value`, which is overwritten as soon as the map has it. */
 const writes = {

@@ -4,9 +4,9 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
-import { ApiClient } from '../../../lib/embedding/move/api-client.ts';
-import { listTables } from '../../../lib/embedding/move/move.ts';
-import { TableAccess } from '../../../lib/embedding/move/table-access.ts';
+import { ApiClient } from '../../../lib/dynamodb/move/api-client.ts';
+import { listTables } from '../../../lib/dynamodb/move/move.ts';
+import { TableAccess } from '../../../lib/dynamodb/move/table-access.ts';
 
 async function open(t: ExecutionContext, answer: RequestListener): Promise<string> {
   const server = createServer(answer);

@@ -4,16 +4,16 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb';
 import test from 'ava';
-import { endpointOf } from '../../../lib/embedding/move/api-client.ts';
-import { writeImportFiles, writeTableExports } from '../../../lib/embedding/move/import-files.ts';
-import { canonicalText, type Item } from '../../../lib/embedding/move/items.ts';
-import { signedHeaders } from '../../../lib/embedding/move/request-signing.ts';
+import { endpointOf } from '../../../lib/dynamodb/move/api-client.ts';
+import { writeImportFiles, writeTableExports } from '../../../lib/dynamodb/move/import-files.ts';
+import { canonicalText, type Item } from '../../../lib/dynamodb/move/items.ts';
+import { signedHeaders } from '../../../lib/dynamodb/move/request-signing.ts';
 import {
   creationOf,
   definitionDifferences,
   type TableDescription,
-} from '../../../lib/embedding/move/table-definition.ts';
-import { findTables } from '../../../lib/testing/table-import/exported-files.ts';
+} from '../../../lib/dynamodb/move/table-definition.ts';
+import { findTables } from '../../../lib/emulators/table-import/exported-files.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 test('migration: item comparison ignores attribute order, set order and number formatting', (t) => {

@@ -3,8 +3,8 @@ import fs, { mkdirSync, rmSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import path from 'node:path';
 import test from 'ava';
-import { ProgressFile } from '../../../lib/embedding/move/progress-file.ts';
-import { WrittenItems } from '../../../lib/embedding/move/written-items.ts';
+import { ProgressFile } from '../../../lib/dynamodb/move/progress-file.ts';
+import { WrittenItems } from '../../../lib/dynamodb/move/written-items.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

@@ -1,11 +1,11 @@
 /** Tests the migration of table settings to servers that support all, some or none of them. */
 import test from 'ava';
-import { ApiClient, ApiError } from '../../../lib/embedding/move/api-client.ts';
+import { ApiClient, ApiError } from '../../../lib/dynamodb/move/api-client.ts';
 import {
   definitionDifferences,
   type TableDescription,
-} from '../../../lib/embedding/move/table-definition.ts';
-import { copySettings } from '../../../lib/embedding/move/table-settings.ts';
+} from '../../../lib/dynamodb/move/table-definition.ts';
+import { copySettings } from '../../../lib/dynamodb/move/table-settings.ts';
 
 type Answers = Readonly<Record<string, (body: Record<string, unknown>) => object>>;
 

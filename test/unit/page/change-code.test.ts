@@ -6,7 +6,7 @@ import {
   codeOfChange,
   type ItemChange,
 } from '../../../lib/local-cluster/web-ui/items/change-code.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 const texts = ["it's", 'a "b"', '\\', "\\'", '`', 'two\nlines', "'); throw 1; ('", '</script>'];
 

@@ -10,7 +10,7 @@ import { convertValue } from '../../../lib/local-cluster/web-ui/items/convert-va
 import { openMapStore } from '../../../lib/local-cluster/web-ui/items/map-store.ts';
 import { PAGE_COUNT } from '../../../lib/local-cluster/web-ui/items/store.ts';
 import { bytesOfValue } from '../../../lib/local-cluster/web-ui/items/value-text.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 
 const ISO = '2026-01-31T12:00:00.000Z';

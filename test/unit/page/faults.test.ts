@@ -1,13 +1,13 @@
 /** Tests the web UI's log of injected faults, and its code snippet for fault settings. */
 
 import test from 'ava';
+import { FaultLog } from '../../../lib/emulators/fault-log.ts';
+import type { FaultOptions } from '../../../lib/emulators/fault-options.ts';
 import {
   codeOfFaults,
   createFaultCalls,
   type FaultInjectingServer,
 } from '../../../lib/local-cluster/web-ui/faults/fault-calls.ts';
-import { FaultLog } from '../../../lib/testing/serve/fault-log.ts';
-import type { FaultOptions } from '../../../lib/testing/serve/fault-options.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 
 class Server implements FaultInjectingServer {

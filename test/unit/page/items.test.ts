@@ -5,7 +5,7 @@ import { json } from '../../../lib/core/base/json.ts';
 import { createItemCalls } from '../../../lib/local-cluster/web-ui/items/item-calls.ts';
 import type { StoreName } from '../../../lib/local-cluster/web-ui/items/item-view.ts';
 import { REQUESTS_BUCKET } from '../../../lib/local-cluster/web-ui/own-buckets.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 
 test('web UI: items can be listed, edited, deleted and restored without extending their TTL', async (t) => {

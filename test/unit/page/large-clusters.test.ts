@@ -6,7 +6,7 @@ import { findCutOff, LinkWatch } from '../../../lib/local-cluster/web-ui/link-wa
 import { assessNodes, sortByUrgency } from '../../../lib/local-cluster/web-ui/node-health.ts';
 import { partitionsByHealth } from '../../../lib/local-cluster/web-ui/partition-health.ts';
 import type { ClusterView } from '../../../lib/local-cluster/web-ui/view.ts';
-import type { TimedEvent } from '../../../lib/sim/internal.ts';
+import type { TimedEvent } from '../../../lib/simulator/internal.ts';
 
 const ids = Array.from({ length: 300 }, (_, index) => `n${index}`);
 const zone = { name: 'east', nodes: ids.slice(0, 100) };

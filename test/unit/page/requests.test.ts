@@ -11,7 +11,7 @@ import {
   createRequestCalls,
 } from '../../../lib/local-cluster/web-ui/requests/request-calls.ts';
 import { createSequence } from '../../../lib/local-cluster/web-ui/requests/sequence.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 const cluster = SimulatedCluster.open({ seed: 5, nodes: 5, links: { latencyMs: 2 } });
 const calls = createRequestCalls(cluster);

@@ -2,7 +2,7 @@
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { MessageKind, statusOfRead } from '../../../lib/core/protocol/messages.ts';
-import { hasSeparateValue } from '../../../lib/sim/disk/separate-values.ts';
+import { hasSeparateValue } from '../../../lib/simulator/shared/disk/separate-values.ts';
 import { type FixtureOptions, VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import test from '../../helpers/runner/serial.ts';
 

@@ -3,7 +3,7 @@
  * failures.
  */
 
-import type { Bucket } from '../../../lib/client/bucket/bucket.ts';
+import type { Bucket } from '../../../lib/buckets/bucket.ts';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';

@@ -1,6 +1,6 @@
 /** Tests that `--like alternator` rejects exactly the features that Alternator does not support. */
 import test from 'ava';
-import { checkAlternatorSupport } from '../../../lib/testing/serve/dynamo/alternator.ts';
+import { checkAlternatorSupport } from '../../../lib/emulators/dynamo/alternator.ts';
 
 /** The two names have 220 characters in total. */
 const [TableName, IndexName] = ['a'.repeat(192), 'b'.repeat(28)];

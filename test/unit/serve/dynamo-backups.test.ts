@@ -1,6 +1,6 @@
 /** Tests DynamoDB backups and restores, and the settings that are stored for deployment tools. */
 import test from 'ava';
-import { copyItems } from '../../../lib/testing/serve/dynamo/operations/backups.ts';
+import { copyItems } from '../../../lib/emulators/dynamo/operations/backups.ts';
 import {
   type Call,
   openSimulatedService,

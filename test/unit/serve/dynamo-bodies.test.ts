@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import test from 'ava';
-import { handleRequest } from '../../../lib/testing/serve/dynamo/request-handler.ts';
-import { RequestBodies, readBytesMaxOf } from '../../../lib/testing/serve/dynamo/request-memory.ts';
-import { MemoryBudget } from '../../../lib/testing/serve/memory-budget.ts';
+import { handleRequest } from '../../../lib/emulators/dynamo/request-handler.ts';
+import { RequestBodies, readBytesMaxOf } from '../../../lib/emulators/dynamo/request-memory.ts';
+import { MemoryBudget } from '../../../lib/emulators/memory-budget.ts';
 
 const KB = 1024;
 

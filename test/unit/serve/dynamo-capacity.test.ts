@@ -7,17 +7,17 @@ import {
   collectionBytes,
   rangeOf,
   withItemCollections,
-} from '../../../lib/testing/serve/dynamo/item-collections.ts';
+} from '../../../lib/emulators/dynamo/item-collections.ts';
 import {
   indexWriteUnits,
   readUnits,
   writeUnits,
-} from '../../../lib/testing/serve/dynamo/operations/capacity.ts';
-import type { Catalog } from '../../../lib/testing/serve/dynamo/tables/catalog.ts';
-import type { SecondaryIndex } from '../../../lib/testing/serve/dynamo/tables/secondary-index.ts';
-import type { Item } from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
-import { itemSize } from '../../../lib/testing/serve/dynamo/values/item-size.ts';
-import { PageSize } from '../../../lib/testing/serve/dynamo/values/page-size.ts';
+} from '../../../lib/emulators/dynamo/operations/capacity.ts';
+import type { Catalog } from '../../../lib/emulators/dynamo/tables/catalog.ts';
+import type { SecondaryIndex } from '../../../lib/emulators/dynamo/tables/secondary-index.ts';
+import type { Item } from '../../../lib/emulators/dynamo/values/attribute-value.ts';
+import { itemSize } from '../../../lib/emulators/dynamo/values/item-size.ts';
+import { PageSize } from '../../../lib/emulators/dynamo/values/page-size.ts';
 
 const KB = 1024;
 

@@ -1,13 +1,13 @@
 /** The catalog of DynamoDB's tables while tables are deleted or emptied. */
 import test from 'ava';
-import { Catalog } from '../../../lib/testing/serve/dynamo/tables/catalog.ts';
-import type { DynamoCluster } from '../../../lib/testing/serve/dynamo/tables/dynamo-cluster.ts';
+import { Catalog } from '../../../lib/emulators/dynamo/tables/catalog.ts';
+import type { DynamoCluster } from '../../../lib/emulators/dynamo/tables/dynamo-cluster.ts';
 import {
   type EndedStream,
   endStream,
   streamsOf,
   type TableRecord,
-} from '../../../lib/testing/serve/dynamo/tables/table-record.ts';
+} from '../../../lib/emulators/dynamo/tables/table-record.ts';
 
 test('DynamoDB: the catalog does not cache a table that is deleted during its lookup', async (t) => {
   const record = {

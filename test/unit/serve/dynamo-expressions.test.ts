@@ -1,17 +1,17 @@
 /** Tests the evaluation of DynamoDB expressions, and the error messages for invalid ones. */
 import test from 'ava';
-import { applyUpdate } from '../../../lib/testing/serve/dynamo/expressions/apply-update.ts';
-import { readCondition } from '../../../lib/testing/serve/dynamo/expressions/condition.ts';
-import { matchesCondition } from '../../../lib/testing/serve/dynamo/expressions/evaluate.ts';
-import { readProjection } from '../../../lib/testing/serve/dynamo/expressions/expression-reader.ts';
+import { applyUpdate } from '../../../lib/emulators/dynamo/expressions/apply-update.ts';
+import { readCondition } from '../../../lib/emulators/dynamo/expressions/condition.ts';
+import { matchesCondition } from '../../../lib/emulators/dynamo/expressions/evaluate.ts';
+import { readProjection } from '../../../lib/emulators/dynamo/expressions/expression-reader.ts';
 import {
   readKeyParts,
   toKeyCondition,
-} from '../../../lib/testing/serve/dynamo/expressions/key-condition.ts';
-import { project } from '../../../lib/testing/serve/dynamo/expressions/paths.ts';
-import { Placeholders } from '../../../lib/testing/serve/dynamo/expressions/placeholders.ts';
-import { readUpdate } from '../../../lib/testing/serve/dynamo/expressions/update.ts';
-import type { Item } from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
+} from '../../../lib/emulators/dynamo/expressions/key-condition.ts';
+import { project } from '../../../lib/emulators/dynamo/expressions/paths.ts';
+import { Placeholders } from '../../../lib/emulators/dynamo/expressions/placeholders.ts';
+import { readUpdate } from '../../../lib/emulators/dynamo/expressions/update.ts';
+import type { Item } from '../../../lib/emulators/dynamo/values/attribute-value.ts';
 
 const names = { '#n': 'name', '#s': 'size' };
 const values = {

@@ -1,12 +1,12 @@
 /** Tests the responses of DynamoDB operations, without the HTTP layer. */
 import test from 'ava';
+import { prepareBatchGet } from '../../../lib/emulators/dynamo/operations/batches.ts';
+import { faultFree } from '../../../lib/emulators/dynamo/request-faults.ts';
+import { unsupported } from '../../../lib/emulators/dynamo/request-handler.ts';
+import { DynamoService } from '../../../lib/emulators/dynamo/service.ts';
+import type { Catalog } from '../../../lib/emulators/dynamo/tables/catalog.ts';
+import { noFaults } from '../../../lib/emulators/faults.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
-import { prepareBatchGet } from '../../../lib/testing/serve/dynamo/operations/batches.ts';
-import { faultFree } from '../../../lib/testing/serve/dynamo/request-faults.ts';
-import { unsupported } from '../../../lib/testing/serve/dynamo/request-handler.ts';
-import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
-import type { Catalog } from '../../../lib/testing/serve/dynamo/tables/catalog.ts';
-import { noFaults } from '../../../lib/testing/serve/faults.ts';
 import { openSimulatedService, tableRequest } from '../../helpers/serve/simulated-service.ts';
 
 const KB = 1024;

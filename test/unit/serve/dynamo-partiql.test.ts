@@ -1,9 +1,6 @@
 /** Tests the parsing of PartiQL statements, and the error messages for invalid ones. */
 import test from 'ava';
-import {
-  readStatement,
-  type Statement,
-} from '../../../lib/testing/serve/dynamo/partiql/statement.ts';
+import { readStatement, type Statement } from '../../../lib/emulators/dynamo/partiql/statement.ts';
 
 const read = (text: string, ...parameters: Parameters<typeof readStatement>[1]) =>
   readStatement(text, parameters);

@@ -1,14 +1,14 @@
 /** Tests DynamoDB request schemas against the AWS SDK, and their validation messages. */
 import * as sdk from '@aws-sdk/client-dynamodb';
 import test from 'ava';
-import type { Condition } from '../../../lib/testing/serve/dynamo/expressions/condition-nodes.ts';
-import { matchesCondition } from '../../../lib/testing/serve/dynamo/expressions/evaluate.ts';
-import * as itemRequests from '../../../lib/testing/serve/dynamo/requests/item-requests.ts';
-import { toExpressions } from '../../../lib/testing/serve/dynamo/requests/legacy-parameters.ts';
-import { readRequest } from '../../../lib/testing/serve/dynamo/requests/shapes.ts';
-import * as tableRequests from '../../../lib/testing/serve/dynamo/requests/table-requests.ts';
-import * as toolRequests from '../../../lib/testing/serve/dynamo/requests/tool-requests.ts';
-import type { Item } from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
+import type { Condition } from '../../../lib/emulators/dynamo/expressions/condition-nodes.ts';
+import { matchesCondition } from '../../../lib/emulators/dynamo/expressions/evaluate.ts';
+import * as itemRequests from '../../../lib/emulators/dynamo/requests/item-requests.ts';
+import { toExpressions } from '../../../lib/emulators/dynamo/requests/legacy-parameters.ts';
+import { readRequest } from '../../../lib/emulators/dynamo/requests/shapes.ts';
+import * as tableRequests from '../../../lib/emulators/dynamo/requests/table-requests.ts';
+import * as toolRequests from '../../../lib/emulators/dynamo/requests/tool-requests.ts';
+import type { Item } from '../../../lib/emulators/dynamo/values/attribute-value.ts';
 
 /**
  * An SDK schema lists the member names, required ones first, and the number of required members.

@@ -1,13 +1,13 @@
 /** Tests the throughput limits of tables with a manual clock. */
 import test from 'ava';
-import type { SecondaryIndex } from '../../../lib/testing/serve/dynamo/tables/secondary-index.ts';
-import type { Table } from '../../../lib/testing/serve/dynamo/tables/table.ts';
+import type { SecondaryIndex } from '../../../lib/emulators/dynamo/tables/secondary-index.ts';
+import type { Table } from '../../../lib/emulators/dynamo/tables/table.ts';
 import {
   CapacityCharge,
   type ConsumedCapacity,
   type RequestKind,
-} from '../../../lib/testing/serve/dynamo/throughput.ts';
-import type { FaultOptions } from '../../../lib/testing/serve/fault-options.ts';
+} from '../../../lib/emulators/dynamo/throughput.ts';
+import type { FaultOptions } from '../../../lib/emulators/fault-options.ts';
 
 const TableName = 'orders';
 const indexOf = (name: string, writeUnits: number) =>

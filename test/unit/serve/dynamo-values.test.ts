@@ -1,20 +1,20 @@
 /** Attribute values of DynamoDB: numbers, checks, sizes and the order of keys. */
 import test from 'ava';
-import { changeOf } from '../../../lib/testing/serve/dynamo/changes/change-log.ts';
-import { DynamoError } from '../../../lib/testing/serve/dynamo/errors.ts';
+import { DynamoError } from '../../../lib/emulators/dynamo/errors.ts';
+import { changeOf } from '../../../lib/emulators/dynamo/tables/change-log.ts';
 import {
   checkValueTypes,
   readAttributeValue,
   readItem,
-} from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
-import { compareValues, equalValues } from '../../../lib/testing/serve/dynamo/values/compare.ts';
+} from '../../../lib/emulators/dynamo/values/attribute-value.ts';
+import { compareValues, equalValues } from '../../../lib/emulators/dynamo/values/compare.ts';
 import {
   addDecimals,
   formatDecimal,
   parseDecimal,
-} from '../../../lib/testing/serve/dynamo/values/decimal.ts';
-import { itemSize } from '../../../lib/testing/serve/dynamo/values/item-size.ts';
-import { keyBytes } from '../../../lib/testing/serve/dynamo/values/key-bytes.ts';
+} from '../../../lib/emulators/dynamo/values/decimal.ts';
+import { itemSize } from '../../../lib/emulators/dynamo/values/item-size.ts';
+import { keyBytes } from '../../../lib/emulators/dynamo/values/key-bytes.ts';
 
 const nines = '9'.repeat(38);
 

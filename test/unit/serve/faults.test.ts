@@ -1,8 +1,8 @@
 /** The seeded sampling and the logging of injected faults. */
 import test from 'ava';
+import type { DrawnFault, FaultOptions } from '../../../lib/emulators/fault-options.ts';
+import { Faults } from '../../../lib/emulators/faults.ts';
 import type { Cluster } from '../../../lib/index.ts';
-import type { DrawnFault, FaultOptions } from '../../../lib/testing/serve/fault-options.ts';
-import { Faults } from '../../../lib/testing/serve/faults.ts';
 
 const network = { heal() {}, setDefault() {}, rule() {} } as unknown as Cluster['network'];
 const config = { replication: { n: 1 } } as Cluster['config'];

@@ -2,13 +2,13 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { Items, Snapshot } from '../../../lib/testing/serve/redis/items.ts';
-import { compile } from '../../../lib/testing/serve/redis/lua/compile.ts';
-import { Operators } from '../../../lib/testing/serve/redis/lua/operators.ts';
-import { LuaError, Table } from '../../../lib/testing/serve/redis/lua/values.ts';
-import { PubSub } from '../../../lib/testing/serve/redis/pub-sub.ts';
-import { ReplyError } from '../../../lib/testing/serve/redis/reply.ts';
-import { Scripts } from '../../../lib/testing/serve/redis/scripts.ts';
+import { Items, Snapshot } from '../../../lib/emulators/redis/items.ts';
+import { compile } from '../../../lib/emulators/redis/lua/compile.ts';
+import { Operators } from '../../../lib/emulators/redis/lua/operators.ts';
+import { LuaError, Table } from '../../../lib/emulators/redis/lua/values.ts';
+import { PubSub } from '../../../lib/emulators/redis/pub-sub.ts';
+import { ReplyError } from '../../../lib/emulators/redis/reply.ts';
+import { Scripts } from '../../../lib/emulators/redis/scripts.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const words = fc.constantFrom(

@@ -3,7 +3,7 @@ import test from 'ava';
 import {
   RecentChanges,
   ReplicationLag,
-} from '../../../lib/testing/serve/dynamo/changes/recent-changes.ts';
+} from '../../../lib/emulators/dynamo/tables/recent-changes.ts';
 
 test('stale reads: an index still lags after a read of its table has caught up', (t) => {
   const changes = new RecentChanges(() => 60_000);

@@ -4,11 +4,11 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import type {
   ConnectionCommand,
   KeyCommand,
-} from '../../../lib/testing/serve/redis/commands/command.ts';
-import { findCommand } from '../../../lib/testing/serve/redis/commands/command-table.ts';
-import { MissingItems, Snapshot } from '../../../lib/testing/serve/redis/items.ts';
-import { PubSub } from '../../../lib/testing/serve/redis/pub-sub.ts';
-import { type Reply, ReplyError, type ReplySet } from '../../../lib/testing/serve/redis/reply.ts';
+} from '../../../lib/emulators/redis/commands/command.ts';
+import { findCommand } from '../../../lib/emulators/redis/commands/command-table.ts';
+import { MissingItems, Snapshot } from '../../../lib/emulators/redis/items.ts';
+import { PubSub } from '../../../lib/emulators/redis/pub-sub.ts';
+import { type Reply, ReplyError, type ReplySet } from '../../../lib/emulators/redis/reply.ts';
 
 const END_MS = 5000;
 

@@ -1,15 +1,15 @@
 /** Tests Redis commands under outages, under races and at their limits. */
 import test from 'ava';
+import type { KeyCommand } from '../../../lib/emulators/redis/commands/command.ts';
+import { findCommand } from '../../../lib/emulators/redis/commands/command-table.ts';
+import { otherMapOf } from '../../../lib/emulators/redis/databases.ts';
+import { HashSweep } from '../../../lib/emulators/redis/hash-sweep.ts';
+import type { Snapshot } from '../../../lib/emulators/redis/items.ts';
+import { TooManyItems } from '../../../lib/emulators/redis/keyspace.ts';
+import { Multi } from '../../../lib/emulators/redis/multi.ts';
+import { sizeOfRequest } from '../../../lib/emulators/redis/request-parser.ts';
+import { Cursors, type Page } from '../../../lib/emulators/redis/scan-cursors.ts';
 import { bytes } from '../../../lib/index.ts';
-import type { KeyCommand } from '../../../lib/testing/serve/redis/commands/command.ts';
-import { findCommand } from '../../../lib/testing/serve/redis/commands/command-table.ts';
-import { otherMapOf } from '../../../lib/testing/serve/redis/databases.ts';
-import { HashSweep } from '../../../lib/testing/serve/redis/hash-sweep.ts';
-import type { Snapshot } from '../../../lib/testing/serve/redis/items.ts';
-import { TooManyItems } from '../../../lib/testing/serve/redis/keyspace.ts';
-import { Multi } from '../../../lib/testing/serve/redis/multi.ts';
-import { sizeOfRequest } from '../../../lib/testing/serve/redis/request-parser.ts';
-import { Cursors, type Page } from '../../../lib/testing/serve/redis/scan-cursors.ts';
 import { atEachMoment, outage } from '../../helpers/cluster/interruptions.ts';
 import { openSimulatedRedis } from '../../helpers/serve/simulated-redis.ts';
 

@@ -2,12 +2,12 @@
 import { once } from 'node:events';
 import { Duplex } from 'node:stream';
 import test from 'ava';
-import { noFaults } from '../../../lib/testing/serve/faults.ts';
-import { MemoryBudget } from '../../../lib/testing/serve/memory-budget.ts';
-import { databaseCommands } from '../../../lib/testing/serve/redis/commands/database-commands.ts';
-import { Connection } from '../../../lib/testing/serve/redis/connection.ts';
-import { Keyspace } from '../../../lib/testing/serve/redis/keyspace.ts';
-import { PubSub } from '../../../lib/testing/serve/redis/pub-sub.ts';
+import { noFaults } from '../../../lib/emulators/faults.ts';
+import { MemoryBudget } from '../../../lib/emulators/memory-budget.ts';
+import { databaseCommands } from '../../../lib/emulators/redis/commands/database-commands.ts';
+import { Connection } from '../../../lib/emulators/redis/connection.ts';
+import { Keyspace } from '../../../lib/emulators/redis/keyspace.ts';
+import { PubSub } from '../../../lib/emulators/redis/pub-sub.ts';
 
 const MB = 1024 * 1024;
 

@@ -2,16 +2,16 @@
 import { mock } from 'node:test';
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import type { KeyCommand } from '../../../lib/testing/serve/redis/commands/command.ts';
-import { findCommand } from '../../../lib/testing/serve/redis/commands/command-table.ts';
-import { Snapshot } from '../../../lib/testing/serve/redis/items.ts';
-import { keyName } from '../../../lib/testing/serve/redis/key-names.ts';
-import { PubSub } from '../../../lib/testing/serve/redis/pub-sub.ts';
+import type { KeyCommand } from '../../../lib/emulators/redis/commands/command.ts';
+import { findCommand } from '../../../lib/emulators/redis/commands/command-table.ts';
+import { Snapshot } from '../../../lib/emulators/redis/items.ts';
+import { keyName } from '../../../lib/emulators/redis/key-names.ts';
+import { PubSub } from '../../../lib/emulators/redis/pub-sub.ts';
 import {
   decodeFields,
   encodeFields,
   NO_EXPIRY,
-} from '../../../lib/testing/serve/redis/stored-value.ts';
+} from '../../../lib/emulators/redis/stored-value.ts';
 
 type Members = readonly (readonly [name: string, score: number])[];
 

@@ -2,8 +2,8 @@
  * Tests the results of concurrent Redis writes to one key, and how many times the key is stored.
  */
 import test from 'ava';
-import type { Snapshot } from '../../../lib/testing/serve/redis/items.ts';
-import { Keyspace, type KeyWrite } from '../../../lib/testing/serve/redis/keyspace.ts';
+import type { Snapshot } from '../../../lib/emulators/redis/items.ts';
+import { Keyspace, type KeyWrite } from '../../../lib/emulators/redis/keyspace.ts';
 
 const LASTING = Number.POSITIVE_INFINITY;
 

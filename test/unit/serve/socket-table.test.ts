@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { findOwners, socketNameOf } from '../../../lib/testing/serve/socket-table.ts';
+import { findOwners, socketNameOf } from '../../../lib/emulators/socket-table.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 

@@ -1,6 +1,6 @@
 /** Tests the items of a table over a mock map whose writes the test completes. */
 import test from 'ava';
-import { TableItems } from '../../../lib/testing/serve/dynamo/tables/table-items.ts';
+import { TableItems } from '../../../lib/emulators/dynamo/tables/table-items.ts';
 import { atOnce } from '../../helpers/runner/ask-until.ts';
 
 test("DynamoDB: a table's change log starts only after all earlier in-flight writes have completed", async (t) => {

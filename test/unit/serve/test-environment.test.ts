@@ -3,8 +3,8 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import test from 'ava';
-import { readEnvFiles } from '../../../lib/testing/serve/endpoint-variables.ts';
-import { redirectClients } from '../../../lib/testing/serve/test-environment.ts';
+import { readEnvFiles } from '../../../lib/emulators/endpoint-variables.ts';
+import { redirectClients } from '../../../lib/emulators/test-environment.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const server = { url: 'http://127.0.0.1:1', redisUrl: 'redis://127.0.0.1:2' };

@@ -1,6 +1,6 @@
 /** Which requests get faults under `ringlet try`, and which writes a stale read may miss. */
 import test from 'ava';
-import type { Sender } from '../../../lib/testing/serve/sender.ts';
+import type { Sender } from '../../../lib/emulators/sender.ts';
 import { isInTest } from '../../../lib/testing/try/trial/origins.ts';
 import { Trial, type TrialOptions } from '../../../lib/testing/try/trial/trial.ts';
 

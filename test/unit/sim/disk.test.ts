@@ -5,9 +5,9 @@
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
-import { SimulatedCrash } from '../../../lib/sim/disk/disk-failures.ts';
-import type { CommittedPut } from '../../../lib/sim/disk/disk-file.ts';
-import type { SimulatedEntry } from '../../../lib/sim/disk/simulated-store.ts';
+import { SimulatedCrash } from '../../../lib/simulator/shared/disk/disk-failures.ts';
+import type { CommittedPut } from '../../../lib/simulator/shared/disk/disk-file.ts';
+import type { SimulatedEntry } from '../../../lib/simulator/shared/disk/simulated-store.ts';
 import {
   createDisk,
   fill,

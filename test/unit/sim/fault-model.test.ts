@@ -4,8 +4,8 @@
  */
 import test from 'ava';
 import { nodeAddress, type PartitionId } from '../../../lib/core/base/address.ts';
-import { damageOf, FaultModel } from '../../../lib/sim/faults/fault-model.ts';
-import { faultKinds } from '../../../lib/sim/plan/plan.ts';
+import { damageOf, FaultModel } from '../../../lib/simulator/model-host/faults/fault-model.ts';
+import { faultKinds } from '../../../lib/simulator/model-host/plan/plan.ts';
 
 const [a, b, c, d] = [0, 1, 2, 3].map(nodeAddress) as [
   ReturnType<typeof nodeAddress>,

@@ -3,7 +3,7 @@
  * agree on it.
  */
 import test from 'ava';
-import { Fingerprint } from '../../../lib/sim/world/fingerprint.ts';
+import { Fingerprint } from '../../../lib/simulator/shared/fingerprint.ts';
 
 function fingerprintOf(fold: (fingerprint: Fingerprint) => void): string {
   const fingerprint = new Fingerprint();

@@ -1,7 +1,7 @@
 /** While a world runs, clocks, timers and random numbers throw. Afterwards they work again. */
 import test from 'ava';
 import { AssertionError } from '../../../lib/core/base/assert.ts';
-import { withForbiddenGlobals } from '../../../lib/sim/world/forbidden-globals.ts';
+import { withForbiddenGlobals } from '../../../lib/simulator/model-host/world/forbidden-globals.ts';
 
 const CapturedDate = Date;
 

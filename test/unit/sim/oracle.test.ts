@@ -13,7 +13,7 @@ import {
   type Read,
   type Write,
   type WriteOutcome,
-} from '../../../lib/sim/checkers/oracle.ts';
+} from '../../../lib/simulator/model-host/checkers/oracle.ts';
 
 const A = createActorId(0, 0x3f);
 const B = createActorId(1, 0x10);

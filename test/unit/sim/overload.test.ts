@@ -5,7 +5,7 @@
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
-import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../lib/simulator/model-host/simulated-cluster.ts';
 
 const DURATION_MS = 1000;
 const IN_FLIGHT = 32;

@@ -3,9 +3,13 @@ import test from 'ava';
 import fc from 'fast-check';
 import { REPLICATION_FACTOR_MAX } from '../../../lib/core/config/replication.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
-import { isQuorumRead, planKeys } from '../../../lib/sim/plan/buckets.ts';
-import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
-import { type FaultKind, faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
+import { isQuorumRead, planKeys } from '../../../lib/simulator/model-host/plan/buckets.ts';
+import { drawPlan } from '../../../lib/simulator/model-host/plan/draw-plan.ts';
+import {
+  type FaultKind,
+  faultKinds,
+  type Plan,
+} from '../../../lib/simulator/model-host/plan/plan.ts';
 import '../../helpers/runner/same-cases.ts';
 import { quorumSize } from '../../../lib/core/base/quorum-size.ts';
 

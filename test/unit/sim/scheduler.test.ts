@@ -1,7 +1,10 @@
 /** Tests the task orders that the simulator's schedulers produce. */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { createScheduler, type SchedulerOptions } from '../../../lib/sim/world/scheduler.ts';
+import {
+  createScheduler,
+  type SchedulerOptions,
+} from '../../../lib/simulator/model-host/world/scheduler.ts';
 
 /** The orders in which a scheduler runs tasks that are all ready from the start, once each. */
 function ordersOf(options: SchedulerOptions, lanes: readonly number[], seeds: number): Set<string> {

@@ -3,8 +3,8 @@
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { drawPlan } from '../../../lib/simulator/model-host/plan/draw-plan.ts';
+import type { Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import type { Violation } from '../../simulator/swarm/run-seed.ts';
 import { type RunPlan, type ShrinkProgress, shrinking } from '../../simulator/swarm/shrink.ts';
 import '../../helpers/runner/same-cases.ts';

@@ -1,7 +1,7 @@
 /** The simulated cluster as applications use it: time, requests, faults, inspection, forks. */
 import { inspect } from 'node:util';
 import test from 'ava';
-import { Counters } from '../../../lib/client/bucket/counters.ts';
+import { Counters } from '../../../lib/buckets/counters.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
@@ -9,9 +9,9 @@ import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import {
   SimulatedCluster,
   type SimulatedClusterOptions,
-} from '../../../lib/sim/simulated-cluster.ts';
-import type { SimulatedNode } from '../../../lib/sim/simulated-node.ts';
-import type { ObservedEnvelope } from '../../../lib/sim/world/world.ts';
+} from '../../../lib/simulator/model-host/simulated-cluster.ts';
+import type { SimulatedNode } from '../../../lib/simulator/model-host/simulated-node.ts';
+import type { ObservedEnvelope } from '../../../lib/simulator/model-host/world/world.ts';
 import { smallLimits } from '../../helpers/store/small-limits.ts';
 
 /** Opens a cluster with a bucket of strings. */

@@ -2,8 +2,8 @@
 import { mock } from 'node:test';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
-import { faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
+import { drawPlan } from '../../../lib/simulator/model-host/plan/draw-plan.ts';
+import { faultKinds, type Plan } from '../../../lib/simulator/model-host/plan/plan.ts';
 import { ExitStatus, InputError, InterruptedError } from '../../../lib/terminal/exit.ts';
 import type { Output } from '../../../lib/terminal/output.ts';
 import { fitParts } from '../../../lib/terminal/progress.ts';

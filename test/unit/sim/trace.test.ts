@@ -18,8 +18,8 @@ import {
   ping,
   syncRootsReply,
 } from '../../../lib/core/protocol/messages.ts';
-import { createTraceFilter, MessageTrace } from '../../../lib/sim/world/trace.ts';
-import { World } from '../../../lib/sim/world/world.ts';
+import { createTraceFilter, MessageTrace } from '../../../lib/simulator/model-host/world/trace.ts';
+import { World } from '../../../lib/simulator/model-host/world/world.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';
 
 const a = nodeAddress(0);

@@ -6,8 +6,8 @@ import type { RingletError } from '../../../lib/core/errors.ts';
 import { isHeartbeat } from '../../../lib/core/protocol/heartbeat.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import type { ChangeRequest } from '../../../lib/core/ring/ring-change.ts';
-import type { SchedulerOptions } from '../../../lib/sim/world/scheduler.ts';
-import { World, type WorldOptions } from '../../../lib/sim/world/world.ts';
+import type { SchedulerOptions } from '../../../lib/simulator/model-host/world/scheduler.ts';
+import { World, type WorldOptions } from '../../../lib/simulator/model-host/world/world.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';
 import { bytesOf, keyOf } from '../../helpers/store/store-fixture.ts';
 

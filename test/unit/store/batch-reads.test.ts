@@ -6,7 +6,7 @@ import {
   type PartitionStore,
   type StoreScan,
 } from '../../../lib/core/store/partition-store.ts';
-import { LayeredReader } from '../../../workers/store/layered-reader.ts';
+import { LayeredReader } from '../../../workers/storage/store/layered-reader.ts';
 import { createFile } from '../../helpers/store/filled-store.ts';
 import {
   bytesOf,

@@ -10,9 +10,9 @@ import {
   type NodeStoreOptions,
   openNodeStore,
   openStoreSteps,
-} from '../../../workers/store/open-store.ts';
-import { Disk } from '../../../workers/wal/disk.ts';
-import { runBlocking, runInBackground } from '../../../workers/wal/disk-steps.ts';
+} from '../../../workers/storage/store/open-store.ts';
+import { Disk } from '../../../workers/storage/wal/disk.ts';
+import { runBlocking, runInBackground } from '../../../workers/storage/wal/disk-steps.ts';
 import test from '../../helpers/runner/serial.ts';
 import {
   bytesOf,

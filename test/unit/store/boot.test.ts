@@ -1,7 +1,7 @@
 /** Tests how reboots are detected, and how a store opens after one. */
 import test from 'ava';
 import { isSameBoot, nameBoot } from '../../../lib/core/store/boot.ts';
-import { type NodeStoreOptions, openNodeStore } from '../../../workers/store/open-store.ts';
+import { type NodeStoreOptions, openNodeStore } from '../../../workers/storage/store/open-store.ts';
 import {
   bytesOf,
   keyOf,

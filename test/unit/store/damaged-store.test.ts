@@ -10,8 +10,8 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { spaceNames } from '../../../lib/core/store/keyspace-id.ts';
-import type { NodeStore } from '../../../workers/store/open-store.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
+import type { NodeStore } from '../../../workers/storage/store/open-store.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-file.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import {
   createFile,

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { openNodeStore } from '../../../workers/store/open-store.ts';
+import { openNodeStore } from '../../../workers/storage/store/open-store.ts';
 import { copyChangingFile } from '../../../workers/system/copy-file.ts';
 import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';

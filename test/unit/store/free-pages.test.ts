@@ -4,10 +4,10 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
-import { openNodeStore } from '../../../workers/store/open-store.ts';
-import { readFreeList } from '../../../workers/store/pages/page-allocation.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
-import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
+import { openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { readFreeList } from '../../../workers/storage/store/pages/page-allocation.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-format.ts';
+import { RecordTables } from '../../../workers/storage/store/tables/record-tables.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import {
   bytesOf,

@@ -1,8 +1,8 @@
 /** Tests that a frozen write buffer yields its records in the order of the tables. */
 import test from 'ava';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
-import { FrozenBuffer } from '../../../workers/wal/frozen-buffer.ts';
-import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
+import { FrozenBuffer } from '../../../workers/storage/wal/frozen-buffer.ts';
+import { WriteBuffer } from '../../../workers/storage/wal/write-buffer.ts';
 import { bytesOf, keyOf } from '../../helpers/store/store-fixture.ts';
 
 test('a frozen write buffer yields records by key, and then hints and metadata by keyspace', (t) => {

@@ -3,9 +3,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { Disk } from '../../../workers/wal/disk.ts';
-import { FileSyncer } from '../../../workers/wal/file-syncer.ts';
-import { type FsyncRequest, FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
+import { Disk } from '../../../workers/storage/wal/disk.ts';
+import { FileSyncer } from '../../../workers/storage/wal/file-syncer.ts';
+import { type FsyncRequest, FsyncScheduler } from '../../../workers/storage/wal/fsync-scheduler.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

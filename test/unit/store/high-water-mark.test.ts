@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
-import { runBlocking } from '../../../workers/wal/disk-steps.ts';
+import { HighWaterMarkFile } from '../../../workers/storage/store/high-water-mark.ts';
+import { runBlocking } from '../../../workers/storage/wal/disk-steps.ts';
 import { flipByte, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const SECTOR_BYTES = 4096;

@@ -6,7 +6,7 @@ import {
   type NodeStore,
   type NodeStoreOptions,
   openNodeStore,
-} from '../../../workers/store/open-store.ts';
+} from '../../../workers/storage/store/open-store.ts';
 import test from '../../helpers/runner/serial.ts';
 import {
   bytesOf,

@@ -6,9 +6,9 @@ import path from 'node:path';
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
-import { openNodeStore } from '../../../workers/store/open-store.ts';
-import { checkSqliteVersion } from '../../../workers/store/store-file.ts';
-import { STORE_FORMAT_VERSION_MAX } from '../../../workers/store/store-format.ts';
+import { openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { checkSqliteVersion } from '../../../workers/storage/store/store-file.ts';
+import { STORE_FORMAT_VERSION_MAX } from '../../../workers/storage/store/store-format.ts';
 import { performance } from '../../../workers/system/host-time.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import {

@@ -3,8 +3,8 @@ import { constants } from 'node:os';
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { inputErrorOf } from '../../../lib/terminal/exit.ts';
-import { attempt, troubleError } from '../../../workers/directory/directory-error.ts';
-import { openingError } from '../../../workers/store/store-errors.ts';
+import { attempt, troubleError } from '../../../workers/storage/directory/directory-error.ts';
+import { openingError } from '../../../workers/storage/store/store-errors.ts';
 
 const systemError = (code: string) => Object.assign(new Error(`${code}: no`), { code });
 

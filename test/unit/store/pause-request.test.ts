@@ -7,7 +7,7 @@ import {
   PAUSE_MS_MAX,
   PauseMonitor,
   requestPause,
-} from '../../../workers/wal/pause-request.ts';
+} from '../../../workers/storage/wal/pause-request.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 function prepare(t: ExecutionContext) {

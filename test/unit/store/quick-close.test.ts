@@ -1,7 +1,7 @@
 /** Tests stores that close without a flush, on real and simulated disks. */
 import path from 'node:path';
 import test from 'ava';
-import { openNodeStore } from '../../../workers/store/open-store.ts';
+import { openNodeStore } from '../../../workers/storage/store/open-store.ts';
 import { createDisk, fill, keysFound, openDisk } from '../../helpers/store/disk-fixture.ts';
 import {
   cutLogs,

@@ -3,8 +3,8 @@ import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
-import { RecordSorter } from '../../../workers/store/legacy/record-sorter.ts';
-import type { TableChange } from '../../../workers/store/tables/record-tables.ts';
+import { RecordSorter } from '../../../workers/storage/store/legacy/record-sorter.ts';
+import type { TableChange } from '../../../workers/storage/store/tables/record-tables.ts';
 import { keyOf, partitionId } from '../../helpers/store/store-fixture.ts';
 
 function openDatabase(t: ExecutionContext): Database.Database {

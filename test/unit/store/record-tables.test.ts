@@ -13,7 +13,7 @@ import { decodeVersionSet, expiryOf } from '../../../lib/core/clock/version-set.
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { recordDigest } from '../../../lib/core/store/digest.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/storage/store/open-store.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { createFile, p0, textAt } from '../../helpers/store/filled-store.ts';
 import { archivedRecords, unpackStore } from '../../helpers/store/store-archive.ts';

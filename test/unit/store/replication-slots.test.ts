@@ -5,17 +5,17 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
-import { readSqliteWalId } from '../../../workers/store/sqlite-wal.ts';
-import { runBlocking } from '../../../workers/wal/disk-steps.ts';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
-import { ROW_HEAD_BYTES } from '../../../workers/wal/log-file.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { readSqliteWalId } from '../../../workers/storage/store/sqlite-wal.ts';
+import { runBlocking } from '../../../workers/storage/wal/disk-steps.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
+import { ROW_HEAD_BYTES } from '../../../workers/storage/wal/log-file.ts';
 import {
   COPYING_MS_MAX,
   type ReplicationSlot,
   SLOT_AGE_MS_MAX,
-} from '../../../workers/wal/replication-slots.ts';
-import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
+} from '../../../workers/storage/wal/replication-slots.ts';
+import { WriteAheadLog } from '../../../workers/storage/wal/write-ahead-log.ts';
 import { putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { storeOptions } from '../../helpers/store/store-fixture.ts';

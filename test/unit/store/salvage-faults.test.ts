@@ -4,10 +4,10 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { openStoreSteps } from '../../../workers/store/open-store.ts';
-import { salvageStore } from '../../../workers/store/salvage/salvage-store.ts';
+import { openStoreSteps } from '../../../workers/storage/store/open-store.ts';
+import { salvageStore } from '../../../workers/storage/store/salvage/salvage-store.ts';
+import { runBlocking } from '../../../workers/storage/wal/disk-steps.ts';
 import { syncDirectory, syncFile } from '../../../workers/system/sync-files.ts';
-import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import {
   canInjectIoFaults,
   IO_FAULTS_PREREQUISITE,

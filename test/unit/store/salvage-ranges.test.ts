@@ -8,12 +8,12 @@ import {
   splitByPartition,
   successorOf,
   tagAt,
-} from '../../../workers/store/salvage/positions.ts';
-import { RecordGaps } from '../../../workers/store/salvage/record-gaps.ts';
+} from '../../../workers/storage/store/salvage/positions.ts';
+import { RecordGaps } from '../../../workers/storage/store/salvage/record-gaps.ts';
 import {
   STORE_FORMAT_VERSION_MAX,
   USER_VERSION_OFFSET,
-} from '../../../workers/store/store-format.ts';
+} from '../../../workers/storage/store/store-format.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { convertToPartitionOrder } from '../../helpers/store/partition-order.ts';
 import { SalvageFixture } from '../../helpers/store/salvage-fixture.ts';

@@ -5,14 +5,14 @@ import Database from 'better-sqlite3';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { behindEntry, readGaps, removeGap } from '../../../lib/core/store/gaps.ts';
 import { unconfirmedOf } from '../../../lib/core/store/unconfirmed.ts';
-import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
-import { WAL_FRAME_HEAD_BYTES } from '../../../workers/store/sqlite-wal.ts';
+import { HighWaterMarkFile } from '../../../workers/storage/store/high-water-mark.ts';
+import { WAL_FRAME_HEAD_BYTES } from '../../../workers/storage/store/sqlite-wal.ts';
 import {
   PAGE_SIZE,
   STORE_FORMAT_VERSION_MAX,
   USER_VERSION_OFFSET,
-} from '../../../workers/store/store-format.ts';
-import { MetaWriter, readMeta } from '../../../workers/store/store-meta.ts';
+} from '../../../workers/storage/store/store-format.ts';
+import { MetaWriter, readMeta } from '../../../workers/storage/store/store-meta.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
 import { archivedRecords, unpackStore } from '../../helpers/store/store-archive.ts';

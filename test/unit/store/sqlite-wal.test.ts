@@ -7,10 +7,10 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
-import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
-import { copyClosedStore } from '../../../workers/store/store-backup.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
+import { HighWaterMarkFile } from '../../../workers/storage/store/high-water-mark.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { copyClosedStore } from '../../../workers/storage/store/store-backup.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-file.ts';
 import {
   bootId,
   bytesOf,

@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
 
 import {
   bytesOf,

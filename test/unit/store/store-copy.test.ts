@@ -3,9 +3,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { openNodeStore } from '../../../workers/store/open-store.ts';
-import { copyStore } from '../../../workers/store/store-copy.ts';
-import { SLOT_PREFIX } from '../../../workers/wal/replication-slots.ts';
+import { openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { copyStore } from '../../../workers/storage/store/store-copy.ts';
+import { SLOT_PREFIX } from '../../../workers/storage/wal/replication-slots.ts';
 import {
   bytesOf,
   keyOf,

@@ -7,21 +7,21 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
-import { migrateStore } from '../../../workers/store/legacy/migration.ts';
+import { migrateStore } from '../../../workers/storage/store/legacy/migration.ts';
 import {
   type NodeStore,
   type NodeStoreOptions,
   openNodeStore,
-} from '../../../workers/store/open-store.ts';
-import { formatInHeader, hasOlderFormat } from '../../../workers/store/store-file.ts';
+} from '../../../workers/storage/store/open-store.ts';
+import { formatInHeader, hasOlderFormat } from '../../../workers/storage/store/store-file.ts';
 import {
   STORE_FORMAT_VERSION,
   STORE_FORMAT_VERSION_MAX,
-} from '../../../workers/store/store-format.ts';
-import { readTables } from '../../../workers/store/tables/read-tables.ts';
-import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
+} from '../../../workers/storage/store/store-format.ts';
+import { readTables } from '../../../workers/storage/store/tables/read-tables.ts';
+import { RecordTables } from '../../../workers/storage/store/tables/record-tables.ts';
+import { runBlocking } from '../../../workers/storage/wal/disk-steps.ts';
 import { syncDirectory, syncFile } from '../../../workers/system/sync-files.ts';
-import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { archivedRecords, unpackStore } from '../../helpers/store/store-archive.ts';
 import {
   bytesOf,

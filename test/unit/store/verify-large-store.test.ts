@@ -2,8 +2,8 @@
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import type { NodeStoreOptions } from '../../../workers/store/open-store.ts';
-import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
+import type { NodeStoreOptions } from '../../../workers/storage/store/open-store.ts';
+import { PAGE_SIZE } from '../../../workers/storage/store/store-format.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
 import { tables } from '../../helpers/store/table-layout.ts';

@@ -6,11 +6,11 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
-import { runBlocking } from '../../../workers/wal/disk-steps.ts';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
-import { SALT, STEP_BYTES } from '../../../workers/wal/log-file.ts';
-import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
-import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
+import { runBlocking } from '../../../workers/storage/wal/disk-steps.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
+import { SALT, STEP_BYTES } from '../../../workers/storage/wal/log-file.ts';
+import { WriteAheadLog } from '../../../workers/storage/wal/write-ahead-log.ts';
+import { WriteBuffer } from '../../../workers/storage/wal/write-buffer.ts';
 import { bytesOf, flipByte, keyOf, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const { POSITIVE_INFINITY: all } = Number;

@@ -5,7 +5,7 @@
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { TableRequests } from '../../../lib/embedding/dynamodb-maps/table-requests.ts';
+import { TableRequests } from '../../../lib/dynamodb/maps/table-requests.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 
 const SLOT_COUNT = 48;

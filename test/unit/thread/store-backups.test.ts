@@ -9,9 +9,9 @@ import {
   concurrencyFor,
   copyCountMax,
   StoreBackups,
-} from '../../../workers/backup/stores/store-backups.ts';
-import { openNodeStore } from '../../../workers/store/open-store.ts';
-import { logSuffixes } from '../../../workers/wal/file-names.ts';
+} from '../../../workers/storage/backup/stores/store-backups.ts';
+import { openNodeStore } from '../../../workers/storage/store/open-store.ts';
+import { logSuffixes } from '../../../workers/storage/wal/file-names.ts';
 import {
   keyOf,
   partitionId,

@@ -1,8 +1,8 @@
 /** The requests of a connection are found wherever its bytes are cut, and no input throws. */
 import test from 'ava';
-import { outcomeOf, RequestCalls } from '../../../lib/benchmarking/engine/trial/request-calls.ts';
-import { framingOf } from '../../../lib/benchmarking/engine/workloads/simulation/network/framing.ts';
+import { framingOf } from '../../../lib/benchmarking/workloads/simulation/network/framing.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
+import { outcomeOf, RequestCalls } from '../../../lib/search/trial/request-calls.ts';
 
 const post = (target: string, body: string) =>
   `POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.${target}\r\nContent-Length: ${body.length}\r\n\r\n${body}`;

@@ -3,8 +3,8 @@ import crypto from 'node:crypto';
 import timers from 'node:timers/promises';
 import { promisify } from 'node:util';
 import test from 'ava';
-import type { AnyFunction } from '../../../lib/virtual-host/node-api/replacements.ts';
-import { VirtualProcess } from '../../../lib/virtual-host/virtual-process.ts';
+import type { AnyFunction } from '../../../lib/simulator/real-host/node-api/replacements.ts';
+import { VirtualProcess } from '../../../lib/simulator/real-host/virtual-process.ts';
 import { inVirtualTime, outcomeOf } from '../../helpers/real-host/probes.ts';
 
 const values = [undefined, null, -5, 0, 1, 2.5, Number.NaN, '1', {}, [], true, 2 ** 48];

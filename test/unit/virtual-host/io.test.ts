@@ -9,7 +9,7 @@ import { buffer, text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import test from 'ava';
-import { VirtualProcess } from '../../../lib/virtual-host/virtual-process.ts';
+import { VirtualProcess } from '../../../lib/simulator/real-host/virtual-process.ts';
 import { outcomeOf, withVirtualIo } from '../../helpers/real-host/probes.ts';
 
 const LARGE = Buffer.alloc(5_000_000, 'abc');

@@ -3,16 +3,13 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import {
-  parseOverride,
-  parseProperties,
-} from '../../../lib/benchmarking/engine/plan/ycsb/properties.ts';
+import { parseOverride, parseProperties } from '../../../lib/benchmarking/plan/ycsb/properties.ts';
 import {
   remarksOf,
   resolveWorkload,
   separateForeign,
-} from '../../../lib/benchmarking/engine/plan/ycsb/settings.ts';
-import { standardWorkloads } from '../../../lib/benchmarking/engine/plan/ycsb/standard-workloads.ts';
+} from '../../../lib/benchmarking/plan/ycsb/settings.ts';
+import { standardWorkloads } from '../../../lib/benchmarking/plan/ycsb/standard-workloads.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const texts: [title: string, text: string, expected: [string, string][]][] = [

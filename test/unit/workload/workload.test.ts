@@ -3,19 +3,16 @@ import test from 'ava';
 import {
   resolveWorkload,
   type WorkloadSettings,
-} from '../../../lib/benchmarking/engine/plan/ycsb/settings.ts';
+} from '../../../lib/benchmarking/plan/ycsb/settings.ts';
 import {
   CoreWorkload,
   type Operation,
-} from '../../../lib/benchmarking/engine/workloads/ycsb/core-workload.ts';
-import {
-  RecordValues,
-  recordName,
-} from '../../../lib/benchmarking/engine/workloads/ycsb/records.ts';
+} from '../../../lib/benchmarking/workloads/ycsb/core-workload.ts';
+import { RecordValues, recordName } from '../../../lib/benchmarking/workloads/ycsb/records.ts';
 import { ByteReader } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { runOperations } from '../../../lib/scenarios/runner.ts';
+import { runOperations } from '../../../lib/faults/runner.ts';
 
 function settingsOf(properties: Record<string, string>): WorkloadSettings {
   return resolveWorkload(new Map(Object.entries(properties)));

@@ -11,9 +11,9 @@ import type { OpenedHost } from '../../../../workers/internal.ts';
 import { bucketPrefix, recordKey } from '../../../core/base/address.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { Prng } from '../../../core/base/prng.ts';
-import { runOperations } from '../../../scenarios/runner.ts';
-import { partitionOf } from '../../../sim/internal.ts';
-import { pacingOf } from '../../engine/run/pacing.ts';
+import { runOperations } from '../../../faults/runner.ts';
+import { partitionOf } from '../../../simulator/internal.ts';
+import { pacingOf } from '../../run/pacing.ts';
 import type { ExperimentOptions } from '../experiment.ts';
 import { loadFractionAt } from './day.ts';
 

@@ -17,8 +17,8 @@ import {
 import { assert } from '../../../core/base/assert.ts';
 import type { Prng } from '../../../core/base/prng.ts';
 import type { NodeOptions } from '../../../index.ts';
-import type { RequestSettings } from '../../../sim/internal.ts';
-import { partitionOf, World, type WorldOptions } from '../../../sim/internal.ts';
+import type { RequestSettings } from '../../../simulator/internal.ts';
+import { partitionOf, World, type WorldOptions } from '../../../simulator/internal.ts';
 import { type ExperimentOptions, reportProgress } from '../experiment.ts';
 import { drawDelayMs, slowLinks } from './slow-links.ts';
 

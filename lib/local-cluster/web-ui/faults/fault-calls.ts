@@ -8,7 +8,7 @@
 import { checkInteger } from '../../../core/base/check.ts';
 import type { Clocks } from '../../../core/base/time.ts';
 import { RingletError } from '../../../core/errors.ts';
-import type { FaultOptions, FaultsMet, MetFault } from '../../../testing/serve/fault-options.ts';
+import type { FaultOptions, FaultsMet, MetFault } from '../../../emulators/fault-options.ts';
 import { quoted } from '../code-text.ts';
 
 /** The subset of the DynamoDB and Redis server that the Faults panel uses. */

@@ -5,7 +5,7 @@
  * Invariant: the plain form is used only if it round-trips exactly. Items with sets, binary values
  * or numbers that JavaScript cannot represent stay in DynamoDB JSON.
  */
-import { formatDecimal, parseDecimal } from '../../../testing/serve/dynamo/values/decimal.ts';
+import { formatDecimal, parseDecimal } from '../../../emulators/dynamo/values/decimal.ts';
 import type { ValueText } from './item-view.ts';
 import { invalidInput } from './store.ts';
 import { parseJson } from './value-text.ts';

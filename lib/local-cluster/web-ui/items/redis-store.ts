@@ -4,17 +4,17 @@ import { hash } from 'node:crypto';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { textOf } from '../../../core/base/json-form.ts';
 import type { Key } from '../../../core/base/key.ts';
-import { wholeOf } from '../../../testing/serve/redis/hash-fields.ts';
-import type { Snapshot } from '../../../testing/serve/redis/items.ts';
-import { keyName } from '../../../testing/serve/redis/key-names.ts';
-import type { Keyspace } from '../../../testing/serve/redis/keyspace.ts';
+import { wholeOf } from '../../../emulators/redis/hash-fields.ts';
+import type { Snapshot } from '../../../emulators/redis/items.ts';
+import { keyName } from '../../../emulators/redis/key-names.ts';
+import type { Keyspace } from '../../../emulators/redis/keyspace.ts';
 import {
   decodeFields,
   encodeFields,
   encodeValue,
   NO_EXPIRY,
   type StoredValue,
-} from '../../../testing/serve/redis/stored-value.ts';
+} from '../../../emulators/redis/stored-value.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
 import { invalidInput, PAGE_COUNT, type ReadMode, type Store, stale, takePage } from './store.ts';
 import {

@@ -4,10 +4,10 @@
  */
 import { bytes } from '../../../core/base/codecs.ts';
 import { messageOf } from '../../../core/errors.ts';
-import { Catalog } from '../../../testing/serve/dynamo/tables/catalog.ts';
-import { otherMapOf } from '../../../testing/serve/redis/databases.ts';
-import { Keyspace, type MapSource } from '../../../testing/serve/redis/keyspace.ts';
-import { FIRST_BYTE_MAX } from '../../../testing/serve/redis/stored-value.ts';
+import { Catalog } from '../../../emulators/dynamo/tables/catalog.ts';
+import { otherMapOf } from '../../../emulators/redis/databases.ts';
+import { Keyspace, type MapSource } from '../../../emulators/redis/keyspace.ts';
+import { FIRST_BYTE_MAX } from '../../../emulators/redis/stored-value.ts';
 import type { ServedStores } from './item-calls.ts';
 import type { StoreName } from './item-view.ts';
 import { openRedisStore } from './redis-store.ts';

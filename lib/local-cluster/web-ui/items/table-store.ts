@@ -3,17 +3,26 @@
  * also update indexes and streams.
  */
 import { hash } from 'node:crypto';
-import { DynamoError } from '../../../testing/serve/dynamo/errors.ts';
+import { DynamoError } from '../../../emulators/dynamo/errors.ts';
 import {
   type PlannedWrite,
   planDelete,
   planPut,
-} from '../../../testing/serve/dynamo/operations/planned-writes.ts';
-import { type View, viewOf } from '../../../testing/serve/dynamo/operations/views.ts';
-import { deleteItem, putItem } from '../../../testing/serve/dynamo/requests/item-requests.ts';
-import { readRequest } from '../../../testing/serve/dynamo/requests/shapes.ts';
-import type { Catalog } from '../../../testing/serve/dynamo/tables/catalog.ts';
-import type { SortRange } from '../../../testing/serve/dynamo/tables/key-layout.ts';
+} from '../../../emulators/dynamo/operations/planned-writes.ts';
+import { type View, viewOf } from '../../../emulators/dynamo/operations/views.ts';
+import { deleteItem, putItem } from '../../../emulators/dynamo/requests/item-requests.ts';
+import { readRequest } from '../../../emulators/dynamo/requests/shapes.ts';
+import type { Catalog } from '../../../emulators/dynamo/tables/catalog.ts';
+import type { SortRange } from '../../../emulators/dynamo/tables/key-layout.ts';
+import type { ReadConsistency } from '../../../emulators/dynamo/tables/table-items.ts';
+import type { TableRecord } from '../../../emulators/dynamo/tables/table-record.ts';
+import {
+  type AttributeValue,
+  contentOf,
+  type Item,
+  readAttributeValue,
+  readItem,
+} from '../../../emulators/dynamo/values/attribute-value.ts';
 import {
   type KeyAttribute,
   keyOf,
@@ -23,16 +32,7 @@ import {
   partitionBytes,
   readKey,
   sortBytes,
-} from '../../../testing/serve/dynamo/tables/key-schema.ts';
-import type { ReadConsistency } from '../../../testing/serve/dynamo/tables/table-items.ts';
-import type { TableRecord } from '../../../testing/serve/dynamo/tables/table-record.ts';
-import {
-  type AttributeValue,
-  contentOf,
-  type Item,
-  readAttributeValue,
-  readItem,
-} from '../../../testing/serve/dynamo/values/attribute-value.ts';
+} from '../../../emulators/dynamo/values/key-schema.ts';
 import { itemOfText, plainItem, textOfItem } from './dynamo-json.ts';
 import type { ItemKeyJson, ItemSummary } from './item-view.ts';
 import { invalidInput, PAGE_COUNT, type ReadMode, type Store, stale } from './store.ts';

@@ -12,7 +12,7 @@ import {
   describeVersion,
   type NameOf,
   vectorOfToken,
-} from '../../../sim/internal.ts';
+} from '../../../simulator/internal.ts';
 import type { Bucket, ReplicaView, SimulatedCluster, TraceSpan } from '../../../simulator.ts';
 import { quoted } from '../code-text.ts';
 import { REQUESTS_BUCKET } from '../own-buckets.ts';

@@ -3,11 +3,8 @@
  * index query if its options name an index, and otherwise a scan.
  */
 
-import { type Page, readPage } from '../../../client/bucket/page.ts';
-import {
-  rejectIfInherited,
-  rejectIfUnrestricted,
-} from '../../../client/bucket/undefined-options.ts';
+import { type Page, readPage } from '../../../client/scans/page.ts';
+import { rejectIfInherited, rejectIfUnrestricted } from '../../../client/undefined-options.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { checkInteger, noOptions, readOptions } from '../../../core/base/check.ts';
 import type { MapKey } from '../../../core/base/key.ts';

@@ -6,8 +6,8 @@
  * excludes it. With `group`, those parts follow the group, unless they are an entire key.
  */
 
-import { keyAfterPrefix, readScanOptions, type Scan } from '../../../client/bucket/scan.ts';
-import { showKey } from '../../../client/bucket/value-format.ts';
+import { keyAfterPrefix, readScanOptions, type Scan } from '../../../client/scans/scan.ts';
+import { showKey } from '../../../client/value-format.ts';
 import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { bytesOfBinaryString } from '../../../core/base/bytes.ts';
 import { invalidOption, show } from '../../../core/base/check.ts';

@@ -1,7 +1,7 @@
 /** The bulk operations of secondary indexes: the backfill, and the deletion of an index's entries. */
 
-import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
+import { keyAfterPrefix } from '../../../client/scans/scan.ts';
 import {
   indexPrefix,
   mapPrefix,

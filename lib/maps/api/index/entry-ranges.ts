@@ -9,7 +9,7 @@
  * key after its alternative is its *position*, by which the results are sorted.
  */
 
-import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
+import { keyAfterPrefix } from '../../../client/scans/scan.ts';
 import { indexPrefix, type PartitionId, type RecordKey } from '../../../core/base/address.ts';
 import { isBytes } from '../../../core/base/bytes.ts';
 import { conflictingOptions, invalidOption, show } from '../../../core/base/check.ts';

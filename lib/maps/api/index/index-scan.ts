@@ -6,8 +6,8 @@
  * entries of a removed index are being deleted, so a batch could otherwise skip items.
  */
 
-import { rangeAfter } from '../../../client/bucket/page.ts';
 import type { RequestSettings } from '../../../client/client.ts';
+import { rangeAfter } from '../../../client/scans/page.ts';
 import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { type Batches, regroup } from '../../../core/base/batches.ts';

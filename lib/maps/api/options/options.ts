@@ -3,8 +3,8 @@
  * accepts.
  */
 
-import { type PageOptions, pageOptionNames } from '../../../client/bucket/page.ts';
-import type { ScanOptions } from '../../../client/bucket/scan.ts';
+import { type PageOptions, pageOptionNames } from '../../../client/scans/page.ts';
+import type { ScanOptions } from '../../../client/scans/scan.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import type { ItemKey, Key, MapKey } from '../../../core/base/key.ts';
 import type { IndexedValue } from '../../../core/base/ordered-value.ts';

@@ -8,8 +8,8 @@
  * a majority of its replica nodes is up, whereas a bucket stays writable with fewer.
  */
 
-import { nestedWriteCheck } from '../../../client/bucket/nested-writes.ts';
-import type { Page, PageOptions } from '../../../client/bucket/page.ts';
+import { nestedWriteCheck } from '../../../client/nested-writes.ts';
+import type { Page, PageOptions } from '../../../client/scans/page.ts';
 import { checkBoolean, noOptions, readOptions } from '../../../core/base/check.ts';
 import { inspect } from '../../../core/base/console.ts';
 import type { ItemKey, MapKey } from '../../../core/base/key.ts';

@@ -3,7 +3,7 @@
  * keys are plain, or if only an earlier release or `keyType: 'any'` has written it, so its first and last keys decide.
  */
 
-import { showKey } from '../../../client/bucket/value-format.ts';
+import { showKey } from '../../../client/value-format.ts';
 import { isPlainKey, partsOfKey } from '../../../core/base/item-key.ts';
 import type { MapKey } from '../../../core/base/key.ts';
 import { runUncounted } from '../../../core/base/work-counts.ts';

@@ -4,9 +4,9 @@
  * thread counts on the nodes instead, which succeeds if no write overlaps the count.
  */
 
-import { clockOf, type ScannedRecord } from '../../../client/bucket/live-records.ts';
-import { rangeAfter } from '../../../client/bucket/page.ts';
 import type { RequestSettings } from '../../../client/client.ts';
+import { clockOf, type ScannedRecord } from '../../../client/scans/live-records.ts';
+import { rangeAfter } from '../../../client/scans/page.ts';
 import { checkAborted } from '../../../core/errors.ts';
 import { currentItem } from '../../contract/format/item.ts';
 import { countOnNodes } from '../../contract/reads/count-slices.ts';

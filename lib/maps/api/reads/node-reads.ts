@@ -3,9 +3,9 @@
  * and reads with the `copy` option go directly to a single replica.
  */
 
-import { clockOf, type ScannedRecord } from '../../../client/bucket/live-records.ts';
-import { type Scan, scanRecordBatches, skipLost } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
+import { clockOf, type ScannedRecord } from '../../../client/scans/live-records.ts';
+import { type Scan, scanRecordBatches, skipLost } from '../../../client/scans/scan.ts';
 import { isIndexKey } from '../../../core/base/address.ts';
 import { type Batches, mapBatches } from '../../../core/base/batches.ts';
 import { requestEach } from '../../../core/base/lists.ts';

@@ -9,8 +9,9 @@
  * 2. A call whose keys suit the remembered types waits only for the client's first request for that map, and at most for
  *    {@link WAIT_MS_MAX} or a quarter of its timeout. It passes if the record is unavailable.
  */
-import { showKey } from '../../../client/bucket/value-format.ts';
+
 import type { RequestSettings } from '../../../client/client.ts';
+import { showKey } from '../../../client/value-format.ts';
 import { show } from '../../../core/base/check.ts';
 import { partsOfKey } from '../../../core/base/item-key.ts';
 import type { KeyPart, MapKey } from '../../../core/base/key.ts';

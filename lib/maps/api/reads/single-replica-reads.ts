@@ -3,8 +3,8 @@
  * writes, but succeed even while a majority of the replicas is unreachable.
  */
 
-import type { PageClient } from '../../../client/bucket/scan-reader.ts';
 import type { Client, GetResult, RequestSettings, ScanResult } from '../../../client/client.ts';
+import type { PageClient } from '../../../client/scans/scan-reader.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../../core/base/address.ts';
 import { copyBytes } from '../../../core/base/bytes.ts';
 import { checkOneOf } from '../../../core/base/check.ts';

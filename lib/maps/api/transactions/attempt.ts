@@ -1,7 +1,7 @@
 /** Runs a transaction's callback once within its deadline, and commits its writes. */
 
-import { endTransaction, runInTransaction } from '../../../client/bucket/nested-writes.ts';
 import type { RequestSettings } from '../../../client/client.ts';
+import { endTransaction, runInTransaction } from '../../../client/nested-writes.ts';
 import { closedError, TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { Deadlines } from '../../../core/base/deadlines.ts';

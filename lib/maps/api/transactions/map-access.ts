@@ -3,7 +3,7 @@
  * have in common.
  */
 
-import { nestedWriteCheck } from '../../../client/bucket/nested-writes.ts';
+import { nestedWriteCheck } from '../../../client/nested-writes.ts';
 import type { ItemKey, MapKey, TupleKey } from '../../../core/base/key.ts';
 import { definePublicCalls } from '../../../core/base/public-calls.ts';
 import type { KeyPartType } from '../../contract/format/key-type.ts';

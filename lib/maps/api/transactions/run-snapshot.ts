@@ -4,8 +4,8 @@
  * large writes, and keeps no history unless it must.
  */
 
-import { withEnclosing } from '../../../client/bucket/nested-writes.ts';
 import type { RequestSettings } from '../../../client/client.ts';
+import { withEnclosing } from '../../../client/nested-writes.ts';
 import { closedError } from '../../../client/request-errors.ts';
 import { addAbortListener, removeAbortListener } from '../../../core/base/abort-listeners.ts';
 import { checkFunction, checkSignal, noOptions, readOptions } from '../../../core/base/check.ts';

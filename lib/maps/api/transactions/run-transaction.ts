@@ -12,8 +12,8 @@
  * Invariant: the callback runs again only if its commit has definitely not been applied.
  */
 
-import { checkNotNested } from '../../../client/bucket/nested-writes.ts';
 import type { RequestSettings } from '../../../client/client.ts';
+import { checkNotNested } from '../../../client/nested-writes.ts';
 import { checkSignal, noOptions, readOptions } from '../../../core/base/check.ts';
 import { isTransient } from '../../../core/base/transient.ts';
 import { countCall } from '../../../core/base/work-counts.ts';

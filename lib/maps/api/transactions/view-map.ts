@@ -3,7 +3,7 @@
  * is the view. It lacks the methods that cannot be part of a transaction, such as `drop()` and `watch()`.
  */
 
-import { recordRead } from '../../../client/bucket/nested-writes.ts';
+import { recordRead } from '../../../client/nested-writes.ts';
 import { noOptions } from '../../../core/base/check.ts';
 import type { MapKey } from '../../../core/base/key.ts';
 import { clear } from '../bulk/clear.ts';

@@ -1,9 +1,6 @@
 /** Implements `map.watch()`: it converts the options to a watch of the store, and decodes the changes. */
 
-import {
-  rejectIfInherited,
-  rejectIfUnrestricted,
-} from '../../../client/bucket/undefined-options.ts';
+import { rejectIfInherited, rejectIfUnrestricted } from '../../../client/undefined-options.ts';
 import { keyAfter } from '../../../core/base/address.ts';
 import { checkBoolean, conflictingOptions, readOptions } from '../../../core/base/check.ts';
 import type { MapKey } from '../../../core/base/key.ts';

@@ -1,5 +1,5 @@
 /** The key ranges of maps, groups and indexes. */
-import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
+import { keyAfterPrefix } from '../../../client/scans/scan.ts';
 import {
   indexPrefix,
   mapPrefix,

@@ -6,7 +6,7 @@
  * that is a plain key.
  */
 
-import { showKey } from '../../../client/bucket/value-format.ts';
+import { showKey } from '../../../client/value-format.ts';
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { isBytes } from '../../../core/base/bytes.ts';
 import { invalidOption } from '../../../core/base/check.ts';

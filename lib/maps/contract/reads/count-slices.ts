@@ -9,7 +9,7 @@
  *
  * If coordinators listed the keys instead, counts over slow links would take 4.7 times as long (ablation `coordinated-counts`).
  */
-import { countRequest } from '../../../client/bucket/scan.ts';
+
 import type { RequestSettings } from '../../../client/client.ts';
 import {
   type CountingClient,
@@ -17,6 +17,7 @@ import {
   type DirectCount,
   type Overrides,
 } from '../../../client/direct-counts.ts';
+import { countRequest } from '../../../client/scans/scan.ts';
 import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { expiryOfRecord, SiblingCursor } from '../../../core/clock/sibling-cursor.ts';

@@ -5,7 +5,7 @@
  * Invariant: an entry is returned only when the next entry of every other alternative is known. Entries with
  * the same position belong to one item with an array field, and are returned as one entry with twins.
  */
-import { rangeAfter } from '../../../client/bucket/page.ts';
+import { rangeAfter } from '../../../client/scans/page.ts';
 import type { KeyOrder, RecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { runInWindow } from '../../../core/base/sliding-window.ts';

@@ -2,7 +2,7 @@
  * Lists a given number of items that exist. A reader's limit also counts records whose item turns out to
  * be deleted or expired, so a short result does not prove that the range has ended.
  */
-import { rangeAfter } from '../../../client/bucket/page.ts';
+import { rangeAfter } from '../../../client/scans/page.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import type { ItemReader, ItemScan, ListedRecord } from '../store/item-reads.ts';
 import type { ListedKey } from '../store/listing.ts';

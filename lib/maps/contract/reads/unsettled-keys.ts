@@ -7,10 +7,11 @@
  * Invariant: a key that is not listed stays absent until it is written. The listing therefore includes a key whose
  * delete or expiry is only on some replicas.
  */
-import type { ScannedRecord } from '../../../client/bucket/live-records.ts';
-import type { Scan, ScanEnvironment } from '../../../client/bucket/scan.ts';
-import { type PageClient, ScanReader } from '../../../client/bucket/scan-reader.ts';
+
 import type { Client, RequestSettings, ScanResult } from '../../../client/client.ts';
+import type { ScannedRecord } from '../../../client/scans/live-records.ts';
+import type { Scan, ScanEnvironment } from '../../../client/scans/scan.ts';
+import { type PageClient, ScanReader } from '../../../client/scans/scan-reader.ts';
 import { isIndexKey, type PartitionId } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';

@@ -1,8 +1,8 @@
 /** Synchronous access to the sequencer's caches, which only its own thread has. */
 
-import type { ScannedRecord } from '../../../client/bucket/live-records.ts';
-import type { Scan } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/request.ts';
+import type { ScannedRecord } from '../../../client/scans/live-records.ts';
+import type { Scan } from '../../../client/scans/scan.ts';
 import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import type { Item, ItemLocation } from '../format/item.ts';

@@ -2,8 +2,9 @@
  * The interfaces through which maps scan and read their store, which is a cluster or a DynamoDB
  * table.
  */
-import type { Scan } from '../../../client/bucket/scan.ts';
+
 import type { RequestSettings } from '../../../client/client.ts';
+import type { Scan } from '../../../client/scans/scan.ts';
 import type { RecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import type { Item, ItemLocation, ItemState } from '../format/item.ts';

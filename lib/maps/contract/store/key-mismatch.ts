@@ -1,5 +1,5 @@
 /** The error for a key whose type contradicts the keys that its map has stored. */
-import { showKey } from '../../../client/bucket/value-format.ts';
+import { showKey } from '../../../client/value-format.ts';
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { show } from '../../../core/base/check.ts';
 import { publicItemKey } from '../../../core/base/item-key.ts';

@@ -4,7 +4,7 @@
  * Invariant: a sample reads other partitions than a write does. The writes of a map therefore wait for one sample
  * only briefly, and do not wait at all during the backoff after a sample has failed.
  */
-import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
+import { keyAfterPrefix } from '../../../client/scans/scan.ts';
 import { type KeyOrder, mapPrefix, type RecordKey } from '../../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import type { StepTiming } from '../../../core/base/time.ts';

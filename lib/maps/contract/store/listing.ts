@@ -2,7 +2,7 @@
  * A short listing that the sequencer reads as a whole, so that it costs one call from any thread or process.
  * The sequencer decodes nothing. The caller verifies each index entry against its item, and applies the states.
  */
-import { rangeAfter } from '../../../client/bucket/page.ts';
+import { rangeAfter } from '../../../client/scans/page.ts';
 import {
   type KeyOrder,
   keyAfter,

@@ -6,8 +6,9 @@
  * Each sequencer starts its own instance of a service at the first call, so the memory of a service
  * does not survive a failover. A table has no sequencer, so each table store starts an instance.
  */
-import { runOutsideTransaction } from '../../../client/bucket/nested-writes.ts';
+
 import type { RequestSettings } from '../../../client/client.ts';
+import { runOutsideTransaction } from '../../../client/nested-writes.ts';
 import { json } from '../../../core/base/json.ts';
 
 /**

@@ -1,8 +1,8 @@
 /** Implements the index operations of a cluster (see `index-definitions.ts` and `item-indexes.ts`). */
 
-import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
 import type { RequestSettings } from '../../../client/client.ts';
 import { closedError } from '../../../client/request-errors.ts';
+import { keyAfterPrefix } from '../../../client/scans/scan.ts';
 import { indexPrefix, type RecordKey } from '../../../core/base/address.ts';
 import type { Steps } from '../../../core/base/steps.ts';
 import { checkAborted, indefinite } from '../../../core/errors.ts';

@@ -7,8 +7,8 @@
  * After a crash, short listings run here too, although they bypass the cache.
  */
 
-import { rangeAfter } from '../../../client/bucket/page.ts';
 import type { RequestSettings } from '../../../client/request.ts';
+import { rangeAfter } from '../../../client/scans/page.ts';
 import {
   indexPrefix,
   mapPrefix,

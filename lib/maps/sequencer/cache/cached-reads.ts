@@ -6,9 +6,9 @@
  * (`read-shortcuts.ts`), and while no observer must see the messages of the read.
  */
 
-import { clockOf, type ScannedRecord } from '../../../client/bucket/live-records.ts';
-import type { Scan } from '../../../client/bucket/scan.ts';
 import type { Client, RequestSettings } from '../../../client/client.ts';
+import { clockOf, type ScannedRecord } from '../../../client/scans/live-records.ts';
+import type { Scan } from '../../../client/scans/scan.ts';
 import { isIndexKey, type PartitionId, type RecordKey } from '../../../core/base/address.ts';
 import { type Batches, mapBatches } from '../../../core/base/batches.ts';
 import type { Clocks } from '../../../core/base/time.ts';

@@ -7,8 +7,8 @@
  * Without this, reading cold groups key by key needs 2.2 times the CPU time (ablation `group-loader`).
  */
 
-import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
 import type { Client, RequestSettings } from '../../../client/client.ts';
+import { keyAfterPrefix } from '../../../client/scans/scan.ts';
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import type { ItemLocation } from '../../contract/format/item.ts';
 import { groupOf } from '../../contract/format/key-ranges.ts';

@@ -8,8 +8,9 @@
  *
  * Without this, lookups in a cold map need 1.6 times the CPU time (ablation `map-loader`).
  */
-import { keyAfterPrefix } from '../../../client/bucket/scan.ts';
+
 import type { Client, RequestSettings } from '../../../client/client.ts';
+import { keyAfterPrefix } from '../../../client/scans/scan.ts';
 import {
   indexPrefix,
   keyAfter,

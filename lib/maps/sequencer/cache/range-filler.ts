@@ -6,9 +6,9 @@
  * been added. They are not tracked while the scan waits for its consumer, who may never return.
  */
 
-import type { PageListener, Scan } from '../../../client/bucket/scan.ts';
 import type { Client, RequestSettings } from '../../../client/client.ts';
 import type { RangeRequest } from '../../../client/direct-ranges.ts';
+import type { PageListener, Scan } from '../../../client/scans/scan.ts';
 import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { MalformedError } from '../../../core/base/bytes.ts';
 import type { DirectPage, FoundRecord } from '../../../core/scan/compare-rows.ts';

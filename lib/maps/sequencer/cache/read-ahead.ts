@@ -14,7 +14,7 @@
  *
  * Without this, pages at random keys of a cold map need 1.5 times the CPU time (ablation `read-ahead`).
  */
-import type { Scan } from '../../../client/bucket/scan.ts';
+import type { Scan } from '../../../client/scans/scan.ts';
 import type { FilledPage } from './row-cache.ts';
 
 /** The limits of one read-ahead, which delays its page. */

@@ -5,7 +5,7 @@
  * Invariant: every key that the cursor has passed was returned, was absent at that moment, or was
  * reported as {@link RowCursor.unknown}.
  */
-import type { Scan } from '../../../client/bucket/scan.ts';
+import type { Scan } from '../../../client/scans/scan.ts';
 import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import type { Item, ItemLocation } from '../../contract/format/item.ts';

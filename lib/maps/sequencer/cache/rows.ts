@@ -4,7 +4,7 @@
  *
  * Invariant: if a row is {@link COMPLETE}, no key between it and the next row has a value.
  */
-import type { Scan } from '../../../client/bucket/scan.ts';
+import type { Scan } from '../../../client/scans/scan.ts';
 import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
 import { type ItemWrite, NO_ITEM } from '../../contract/format/item.ts';
 import type { KeyRange } from '../../contract/format/key-ranges.ts';

@@ -10,9 +10,9 @@
  * its own cached count, so queries with different alternatives share them.
  */
 
-import { countRequest } from '../../../client/bucket/scan.ts';
 import type { RequestSettings, ScanResult } from '../../../client/client.ts';
 import { countDirectly, type DirectCount } from '../../../client/direct-counts.ts';
+import { countRequest } from '../../../client/scans/scan.ts';
 import { indexPrefix, keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { awaited, type Steps, wait } from '../../../core/base/steps.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';

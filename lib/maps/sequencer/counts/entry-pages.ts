@@ -1,7 +1,8 @@
 /** Reads ranges of index entries on the sequencer, directly or one group of partitions at a time. */
-import { countRequest } from '../../../client/bucket/scan.ts';
-import { NODE_KEY_COUNT } from '../../../client/bucket/scan-reader.ts';
+
 import type { Client, RequestSettings, ScanResult } from '../../../client/client.ts';
+import { countRequest } from '../../../client/scans/scan.ts';
+import { NODE_KEY_COUNT } from '../../../client/scans/scan-reader.ts';
 import { keyAfter, type PartitionId, type RecordKey } from '../../../core/base/address.ts';
 import { all, type Steps, wait } from '../../../core/base/steps.ts';
 import type { DirectPage, FoundRecord } from '../../../core/scan/compare-rows.ts';

@@ -1,11 +1,12 @@
 /** Detects whether a cluster had items before an index was declared, or before this process. */
+
+import type { RequestSettings } from '../../../client/client.ts';
 import {
   allKeys,
   keyAfterPrefix,
   type ScanEnvironment,
   scanRecords,
-} from '../../../client/bucket/scan.ts';
-import type { RequestSettings } from '../../../client/client.ts';
+} from '../../../client/scans/scan.ts';
 import { mapPrefix, type RecordKey } from '../../../core/base/address.ts';
 import { newestSequenceNumber } from '../../../core/clock/sequenced-record.ts';
 import { isRingletError } from '../../../core/errors.ts';

@@ -12,9 +12,10 @@
  *    gives up that wait, the snapshots that are open can no longer read the item.
  * 2. An outage delays the reads of a snapshot once for each write in doubt, and not for as long as it lasts.
  */
-import { allKeys } from '../../../client/bucket/scan.ts';
+
 import type { RequestSettings } from '../../../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../../../client/request-errors.ts';
+import { allKeys } from '../../../client/scans/scan.ts';
 import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
 import { callName } from '../../../core/base/check.ts';
 import { runInBackground, type Steps, Task } from '../../../core/base/steps.ts';

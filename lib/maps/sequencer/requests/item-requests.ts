@@ -8,8 +8,6 @@
  * 2. A write that fails with a definite error is not stored, and never will be.
  */
 
-import type { ScannedRecord } from '../../../client/bucket/live-records.ts';
-import { countRequest, type Scan } from '../../../client/bucket/scan.ts';
 import type {
   Client,
   ClientPutResult,
@@ -19,6 +17,8 @@ import type {
 } from '../../../client/client.ts';
 import { LostKeys } from '../../../client/lost-keys.ts';
 import type { SequencedWrite } from '../../../client/request.ts';
+import type { ScannedRecord } from '../../../client/scans/live-records.ts';
+import { countRequest, type Scan } from '../../../client/scans/scan.ts';
 import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../../core/base/backoff.ts';
 import type { Batches } from '../../../core/base/batches.ts';

@@ -9,7 +9,7 @@
  * 2. The listeners receive a commit in the order in which they were added, and each receives all of its changes at once.
  */
 
-import { allKeys } from '../../../client/bucket/scan.ts';
+import { allKeys } from '../../../client/scans/scan.ts';
 import type { RecordKey } from '../../../core/base/address.ts';
 import { writeAsItem } from '../../contract/format/item.ts';
 import { RangeSet } from '../../contract/format/range-set.ts';

@@ -4,7 +4,7 @@
  * Invariant: no committed item that is live has an expiry time in a range that {@link ExpiringItems.hasNoneIn} accepts.
  */
 
-import { allKeys } from '../../../client/bucket/scan.ts';
+import { allKeys } from '../../../client/scans/scan.ts';
 import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isInRange, type KeyRange } from '../../contract/format/key-ranges.ts';

@@ -4,8 +4,8 @@
  *
  * Invariant: below a map's position, a majority has every item that a later read can return.
  */
-import type { ScannedRecord } from '../../../client/bucket/live-records.ts';
-import { scanRecordBatches } from '../../../client/bucket/scan.ts';
+import type { ScannedRecord } from '../../../client/scans/live-records.ts';
+import { scanRecordBatches } from '../../../client/scans/scan.ts';
 import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { scanUnsettled } from '../../contract/reads/item-scan.ts';

@@ -6,7 +6,7 @@
  * Invariant: a write gets the result of a pass that started after its request. That pass sees every item
  * that has had the value since before the index was declared. All other items have their entries.
  */
-import { keyAfterPrefix, type Scan } from '../../../client/bucket/scan.ts';
+import { keyAfterPrefix, type Scan } from '../../../client/scans/scan.ts';
 import { mapPrefix, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import type { Batches } from '../../../core/base/batches.ts';
 import { callName, show } from '../../../core/base/check.ts';

@@ -6,9 +6,9 @@ import { findExceededLimit } from '../../../core/base/json-limits.ts';
 import { quote } from '../../../core/errors.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { checkNames, onlyNames } from '../plans.ts';
+import { splitPlace } from '../source-code.ts';
 import { operationOf } from '../trial/suspects.ts';
 import { type Finding, isAtLeast, type Severity } from './finding.ts';
-import { splitPlace } from './source-code.ts';
 
 const VERSION = 1;
 

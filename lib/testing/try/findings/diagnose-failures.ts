@@ -1,5 +1,5 @@
 /** Names the mistake behind a test failure, from the fault, the requests and the test's error. */
-import type { FaultName } from '../../serve/fault-options.ts';
+import type { FaultName } from '../../../emulators/fault-options.ts';
 import type { RequestEvent } from '../trial/request-events.ts';
 import { isRedis, type Suspect } from '../trial/suspects.ts';
 import type { Diagnosis } from './finding.ts';

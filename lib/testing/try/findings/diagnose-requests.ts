@@ -6,13 +6,13 @@
  * the source looks like.
  */
 
+import type { SourceCode, SourceLine } from '../source-code.ts';
 import { derivedOverwrites, isTimestamp } from '../trial/concurrent-change.ts';
 import type { Mistake, Observation } from '../trial/observations.ts';
 import { operationOf } from '../trial/suspects.ts';
 import { isReportedError } from './diagnose-failures.ts';
 import type { Diagnosis } from './finding.ts';
 import { traceRead } from './read-usage.ts';
-import type { SourceCode, SourceLine } from './source-code.ts';
 
 /** Matches the names under which applications and libraries pass on a `LastEvaluatedKey`. */
 const CURSOR = /last_?(?:evaluated|key)|ExclusiveStartKey|cursor|next_?(?:token|page|key)|paginat/i;

@@ -2,6 +2,7 @@
 import { type Cause, RUN_COUNT } from '../cause-search.ts';
 import { checkNames, MIXED, nameOfFault, type Plan } from '../plans.ts';
 import { failureOf, type Run } from '../run.ts';
+import { SourceCode } from '../source-code.ts';
 import { recordedNamesOf } from '../test-names.ts';
 import type { Observation } from '../trial/observations.ts';
 import type { RequestEvent } from '../trial/request-events.ts';
@@ -10,7 +11,6 @@ import { AFTER_COUNT, BEFORE_COUNT } from '../trial/timelines.ts';
 import { diagnoseFailure } from './diagnose-failures.ts';
 import { diagnoseObservation } from './diagnose-requests.ts';
 import type { Diagnosis, Finding } from './finding.ts';
-import { SourceCode } from './source-code.ts';
 
 /** The maximum number of lines in a finding's call chain. */
 const CHAIN_LENGTH_MAX = 10;

@@ -1,10 +1,10 @@
 /** A finding is one diagnosed mistake at one line of the application. */
 import type { Tally } from '../cause-search.ts';
 import type { Plan } from '../plans.ts';
+import type { SourceLine } from '../source-code.ts';
 import type { RequestEvent } from '../trial/request-events.ts';
 import { operationOf } from '../trial/suspects.ts';
 import type { RuleId } from './rules.ts';
-import type { SourceLine } from './source-code.ts';
 
 /**
  * The severities, highest first.

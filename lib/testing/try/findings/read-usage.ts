@@ -4,7 +4,7 @@
  *
  * Invariant: a use of the result that is not recognized as harmless counts as reaching the write.
  */
-import type { SourceLine } from './source-code.ts';
+import type { SourceLine } from '../source-code.ts';
 
 export interface ReadUsage {
   /** False if the result is only tested, logged or returned. */

@@ -9,7 +9,7 @@ import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import net from 'node:net';
 import path from 'node:path';
-import { EMULATOR_SEPARATOR } from '../../serve/sender.ts';
+import { EMULATOR_SEPARATOR } from '../../../emulators/sender.ts';
 
 let runDirectory = '';
 

@@ -18,8 +18,13 @@ import http from 'node:http';
 import https from 'node:https';
 import module from 'node:module';
 import { threadId } from 'node:worker_threads';
-import { ADDRESS_HEADER, CALLER_HEADER, type Caller, writeCaller } from '../../serve/sender.ts';
-import { markedServers } from '../../serve/test-environment.ts';
+import {
+  ADDRESS_HEADER,
+  CALLER_HEADER,
+  type Caller,
+  writeCaller,
+} from '../../../emulators/sender.ts';
+import { markedServers } from '../../../emulators/test-environment.ts';
 import { readRunConfig } from '../trial/run-config.ts';
 import { currentCallSites } from './call-sites.ts';
 import { currentTest, type Realm, trackNodeTests } from './current-test.ts';

@@ -4,8 +4,8 @@
  * reply.
  */
 import net from 'node:net';
-import type { Caller } from '../../serve/sender.ts';
-import { CALLER_COMMAND, writeCaller } from '../../serve/sender.ts';
+import type { Caller } from '../../../emulators/sender.ts';
+import { CALLER_COMMAND, writeCaller } from '../../../emulators/sender.ts';
 
 /**
  * Matches the start of a RESP command. A client may send the rest of the command in separate

@@ -1,6 +1,6 @@
 /** Formats findings as workflow commands, which GitHub Actions shows next to the changed code. */
 import { fixOf, titleOf } from '../findings/rules.ts';
-import { splitPlace } from '../findings/source-code.ts';
+import { splitPlace } from '../source-code.ts';
 import type { ReportedFinding } from './outcome.ts';
 import { oneLine } from './text.ts';
 

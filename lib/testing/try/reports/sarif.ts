@@ -4,7 +4,7 @@ import { packageVersion } from '../../../../workers/system/version.ts';
 import { entryOf, keyOfEntry } from '../findings/baseline.ts';
 import { explanationOf } from '../findings/explanations.ts';
 import { fixOf, titleOf } from '../findings/rules.ts';
-import { splitPlace } from '../findings/source-code.ts';
+import { splitPlace } from '../source-code.ts';
 import type { Outcome, ReportedFinding } from './outcome.ts';
 import { oneLine } from './text.ts';
 

@@ -8,15 +8,19 @@
  *
  * Invariant: the changed item is never stored, so the tests cannot notice the check.
  */
-import type { AppliedWrite } from '../../serve/dynamo/exchange.ts';
-import { applyUpdate } from '../../serve/dynamo/expressions/apply-update.ts';
-import { type Path, valueAt } from '../../serve/dynamo/expressions/paths.ts';
+import type { AppliedWrite } from '../../../emulators/dynamo/exchange.ts';
+import { applyUpdate } from '../../../emulators/dynamo/expressions/apply-update.ts';
+import { type Path, valueAt } from '../../../emulators/dynamo/expressions/paths.ts';
 import {
   type AttributeValue,
   type Item,
   membersOf,
-} from '../../serve/dynamo/values/attribute-value.ts';
-import { addDecimals, formatDecimal, parseDecimal } from '../../serve/dynamo/values/decimal.ts';
+} from '../../../emulators/dynamo/values/attribute-value.ts';
+import {
+  addDecimals,
+  formatDecimal,
+  parseDecimal,
+} from '../../../emulators/dynamo/values/decimal.ts';
 import type { Overwrite } from './observations.ts';
 import { describeValue, isSameValue } from './request-events.ts';
 

@@ -3,11 +3,11 @@
  * `LastEvaluatedKey`, `UnprocessedItems` or `UnprocessedKeys`. It also detects and ends a loop that
  * requests the first page forever.
  */
-import type { Exchange } from '../../serve/dynamo/exchange.ts';
-import { canonicalText } from '../../serve/dynamo/operations/digests.ts';
-import { tableNameOf } from '../../serve/dynamo/tables/arns.ts';
-import type { Item } from '../../serve/dynamo/values/attribute-value.ts';
-import { splitPlace } from '../findings/source-code.ts';
+import type { Exchange } from '../../../emulators/dynamo/exchange.ts';
+import { canonicalText } from '../../../emulators/dynamo/operations/digests.ts';
+import { tableNameOf } from '../../../emulators/dynamo/values/arns.ts';
+import type { Item } from '../../../emulators/dynamo/values/attribute-value.ts';
+import { splitPlace } from '../source-code.ts';
 import { type EndedRequest, mayBeSameCall, type Observations } from './observations.ts';
 import type { Origin } from './origins.ts';
 import { responseOf } from './request-events.ts';

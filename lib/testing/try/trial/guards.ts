@@ -2,8 +2,8 @@
  * Decides whether a write is protected by a *guard*: a conditional write of another item that only one
  * of two concurrent callers can make. A guard protects nothing unless both callers use the same item.
  */
-import type { AppliedWrite } from '../../serve/dynamo/exchange.ts';
-import { attributeOf, type Item } from '../../serve/dynamo/values/attribute-value.ts';
+import type { AppliedWrite } from '../../../emulators/dynamo/exchange.ts';
+import { attributeOf, type Item } from '../../../emulators/dynamo/values/attribute-value.ts';
 import { isTimestamp } from './concurrent-change.ts';
 import { changedAttributes } from './request-events.ts';
 

@@ -2,11 +2,11 @@
  * Detects lost updates in the run without faults. A write of an item that the application has read
  * is a candidate. It is confirmed by changing the item in between (see `concurrent-change.ts`).
  */
-import type { AppliedWrite, Exchange } from '../../serve/dynamo/exchange.ts';
-import { canonicalText } from '../../serve/dynamo/operations/digests.ts';
-import { tableNameOf } from '../../serve/dynamo/tables/arns.ts';
-import type { Item } from '../../serve/dynamo/values/attribute-value.ts';
-import { itemSize } from '../../serve/dynamo/values/item-size.ts';
+import type { AppliedWrite, Exchange } from '../../../emulators/dynamo/exchange.ts';
+import { canonicalText } from '../../../emulators/dynamo/operations/digests.ts';
+import { tableNameOf } from '../../../emulators/dynamo/values/arns.ts';
+import type { Item } from '../../../emulators/dynamo/values/attribute-value.ts';
+import { itemSize } from '../../../emulators/dynamo/values/item-size.ts';
 import { findLostChanges, isExclusive } from './concurrent-change.ts';
 import { type Guard, guardOf, protectionOf } from './guards.ts';
 import type { EndedRequest, Observations } from './observations.ts';

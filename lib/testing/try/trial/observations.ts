@@ -3,7 +3,7 @@
  * makes observations while the tests run. The command turns them into findings afterward, when it
  * can also read the application's source.
  */
-import type { FaultName } from '../../serve/fault-options.ts';
+import type { FaultName } from '../../../emulators/fault-options.ts';
 import type { Origin } from './origins.ts';
 import type { RequestEvent } from './request-events.ts';
 

@@ -3,7 +3,7 @@
  * that it belongs to. It also tells test code from application code.
  */
 import path from 'node:path';
-import type { Sender } from '../../serve/sender.ts';
+import type { Sender } from '../../../emulators/sender.ts';
 
 export interface OriginOptions {
   /** The project's root directory. */

@@ -1,6 +1,6 @@
 /** Detects a write that takes effect twice because the client retries it after a lost response. */
 import { isDeepStrictEqual } from 'node:util';
-import type { Exchange } from '../../serve/dynamo/exchange.ts';
+import type { Exchange } from '../../../emulators/dynamo/exchange.ts';
 import { type EndedRequest, mayBeSameCall, type Observations } from './observations.ts';
 import { changedAttributes } from './request-events.ts';
 

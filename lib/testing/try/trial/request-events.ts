@@ -1,15 +1,15 @@
 /** Describes requests and their outcomes for the timelines of bug reports. */
 import { shorten } from '../../../core/base/check.ts';
-import type { AppliedWrite, Exchange } from '../../serve/dynamo/exchange.ts';
-import { JsonText } from '../../serve/dynamo/json-text.ts';
+import type { AppliedWrite, Exchange } from '../../../emulators/dynamo/exchange.ts';
+import { JsonText } from '../../../emulators/dynamo/json-text.ts';
 import {
   type AttributeValue,
   attributeOf,
   contentOf,
   type Item,
-} from '../../serve/dynamo/values/attribute-value.ts';
-import { equalValues } from '../../serve/dynamo/values/compare.ts';
-import type { FaultName } from '../../serve/fault-options.ts';
+} from '../../../emulators/dynamo/values/attribute-value.ts';
+import { equalValues } from '../../../emulators/dynamo/values/compare.ts';
+import type { FaultName } from '../../../emulators/fault-options.ts';
 
 /** One request and its outcome. */
 export interface RequestEvent {

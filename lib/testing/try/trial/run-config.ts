@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { FaultOptions } from '../../serve/fault-options.ts';
+import type { FaultOptions } from '../../../emulators/fault-options.ts';
 import type { TrialOptions } from './trial.ts';
 
 /**

@@ -9,7 +9,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { threadId } from 'node:worker_threads';
 import { renameFile } from '../../../../workers/system/rename-file.ts';
-import type { FaultName, FaultsMet } from '../../serve/fault-options.ts';
+import type { FaultName, FaultsMet } from '../../../emulators/fault-options.ts';
 import type { LoadedRunConfig } from './run-config.ts';
 import type { TrialReport } from './trial.ts';
 

@@ -1,5 +1,5 @@
 /** A suspect is one kind of fault at one call site. It is the unit in which faults are injected. */
-import type { FaultName } from '../../serve/fault-options.ts';
+import type { FaultName } from '../../../emulators/fault-options.ts';
 
 export interface Suspect {
   readonly fault: FaultName;

@@ -9,10 +9,10 @@
  * 2. Once a read has missed a write, later reads see that write. A test that polls for it therefore
  *    terminates.
  */
-import type { Exchange } from '../../serve/dynamo/exchange.ts';
-import type { FaultName } from '../../serve/fault-options.ts';
-import type { FaultSelector, RequestSelection } from '../../serve/fault-selector.ts';
-import type { Sender } from '../../serve/sender.ts';
+import type { Exchange } from '../../../emulators/dynamo/exchange.ts';
+import type { FaultName } from '../../../emulators/fault-options.ts';
+import type { FaultSelector, RequestSelection } from '../../../emulators/fault-selector.ts';
+import type { Sender } from '../../../emulators/sender.ts';
 import { Continuations } from './continuations.ts';
 import { LostUpdates } from './lost-updates.ts';
 import { type Observation, Observations } from './observations.ts';

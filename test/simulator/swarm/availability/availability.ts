@@ -9,8 +9,8 @@
 import { Prng } from '../../../../lib/core/base/prng.ts';
 import { run } from '../../../../lib/core/base/steps.ts';
 import { isRingletError, problemOf } from '../../../../lib/core/errors.ts';
-import type { SharedRun } from '../../../../lib/sim/checkers/checked-run.ts';
-import { World } from '../../../../lib/sim/world/world.ts';
+import type { SharedRun } from '../../../../lib/simulator/model-host/checkers/checked-run.ts';
+import { World } from '../../../../lib/simulator/model-host/world/world.ts';
 import { openSequencer } from '../open-sequencer.ts';
 import { type Operation, Operations } from './operations.ts';
 import { Outage } from './outage.ts';

@@ -17,7 +17,7 @@ import type { ItemLocation } from '../../../../lib/maps/contract/format/item.ts'
 import { majorityOf } from '../../../../lib/maps/contract/format/quorum.ts';
 import type { NewValue } from '../../../../lib/maps/contract/store/item-change.ts';
 import type { Sequencer } from '../../../../lib/maps/sequencer/sequencer.ts';
-import type { World } from '../../../../lib/sim/world/world.ts';
+import type { World } from '../../../../lib/simulator/model-host/world/world.ts';
 import { pageOf } from '../healthy-zones.ts';
 
 export interface Operation {

@@ -1,7 +1,7 @@
 /** An outage makes a random minority of a world's nodes dead, frozen or cut off. */
 import type { ActorAddress } from '../../../../lib/core/base/address.ts';
 import type { Prng } from '../../../../lib/core/base/prng.ts';
-import type { World } from '../../../../lib/sim/world/world.ts';
+import type { World } from '../../../../lib/simulator/model-host/world/world.ts';
 
 /** Nodes that are cut off together still reach each other. Clients reach every running node. */
 const nodeFaults = [

@@ -7,7 +7,7 @@
 
 import { shortList } from '../../../../core/base/short-list.ts';
 import { messageOf } from '../../../../core/errors.ts';
-import type { FaultName, FaultOptions, MetFault } from '../../../../testing/serve/fault-options.ts';
+import type { FaultName, FaultOptions, MetFault } from '../../../../emulators/fault-options.ts';
 import { codeOfFaults, type FaultsUpdate } from '../../faults/fault-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';

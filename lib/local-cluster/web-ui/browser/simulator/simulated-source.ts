@@ -3,7 +3,7 @@
  * advances at the speed of real time.
  */
 import { nodeAddress, splitRecordKey } from '../../../../core/base/address.ts';
-import { storedKeys } from '../../../../sim/internal.ts';
+import { storedKeys } from '../../../../simulator/internal.ts';
 import { SimulatedCluster, type TraceOptions } from '../../../../simulator.ts';
 import { ActivityLog } from '../../activity-log.ts';
 import { type CallTarget, createCalls, effectsOf } from '../../calls.ts';

@@ -1,5 +1,5 @@
 /** Draws the calls and faults of a story on one time axis, with a lane for each instance and one for the cluster. */
-import type { Story, StoryRow } from '../../../../sim/internal.ts';
+import type { Story, StoryRow } from '../../../../simulator/internal.ts';
 import { html } from '../dom.ts';
 
 /** The fraction of the axis that the narrowest bar covers. Minor calls that would overlap get different levels. */

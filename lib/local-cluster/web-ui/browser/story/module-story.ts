@@ -5,7 +5,7 @@ import {
   formatSeconds,
   headingOf,
   type StoryRow,
-} from '../../../../sim/internal.ts';
+} from '../../../../simulator/internal.ts';
 import { byId, html, setText } from '../dom.ts';
 import { createLanes } from './lanes.ts';
 

@@ -22,8 +22,9 @@
  *    it does if a full disk keeps the fence from being stored.
  * 4. A scan that needs a fence beyond the table's limit fails.
  */
-import { allKeys } from '../../../../client/bucket/scan.ts';
+
 import type { Client } from '../../../../client/client.ts';
+import { allKeys } from '../../../../client/scans/scan.ts';
 import { keyAfter, type PartitionId, type RecordKey } from '../../../../core/base/address.ts';
 import { MAJORITY, quorumSize } from '../../../../core/base/quorum-size.ts';
 import { all, type Steps, sleep } from '../../../../core/base/steps.ts';

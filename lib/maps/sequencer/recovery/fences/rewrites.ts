@@ -12,8 +12,8 @@
  * the marker cannot be stored, the read stays available by using an ordinary write, which leaves no sibling.
  */
 
-import { allKeys } from '../../../../client/bucket/scan.ts';
 import type { Client } from '../../../../client/client.ts';
+import { allKeys } from '../../../../client/scans/scan.ts';
 import { allPartitions, keyAfter, type PartitionId } from '../../../../core/base/address.ts';
 import type { Steps } from '../../../../core/base/steps.ts';
 import type { StepTime } from '../../../../core/base/time.ts';

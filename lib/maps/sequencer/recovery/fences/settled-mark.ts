@@ -9,8 +9,9 @@
  * Invariant: a process stores no mark while in-doubt writes may exist. The mark of a missing node therefore survives
  * until its writes are swept.
  */
-import { allKeys } from '../../../../client/bucket/scan.ts';
+
 import type { Client } from '../../../../client/client.ts';
+import { allKeys } from '../../../../client/scans/scan.ts';
 import { type PartitionId, type RecordKey, SETTLED_KEY } from '../../../../core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../../../core/base/bytes.ts';
 import { runInBackground, type Steps, sleep } from '../../../../core/base/steps.ts';

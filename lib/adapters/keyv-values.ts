@@ -1,0 +1,134 @@
+/** The storage behind the Keyv adapter, which is either a map or a bucket. */
+
+import { isUtf8 } from 'node:buffer';
+import { clockOfBucket } from '../buckets/internal.ts';
+import { string } from '../core/base/codecs.ts';
+import type { Clock } from '../core/base/yielding-calls.ts';
+import { isRingletError } from '../core/errors.ts';
+import type { BucketSource, ClusterMap, MapKey, MapStore } from '../index.ts';
+import { environmentOf, resuming } from '../maps/api/internal.ts';
+import type { MoveSource } from './bucket-move.ts';
+import type { AdapterStorage } from './foreign-values.ts';
+import { deleteRange, lastValues } from './last-values.ts';
+import { OwnMap } from './own-map.ts';
+
+export interface StoredValue {
+  readonly key: unknown;
+  readonly value: string;
+  /** For a value in a bucket, whether it was written in the mode that the adapter uses. */
+  readonly lastWriterWins?: boolean;
+}
+
+export interface KeyvValues extends AdapterStorage {
+  readonly time: Clock;
+  /** Returns true if the values are under the adapter's plain name, which the application may use too. */
+  mayBeShared(): boolean | Promise<boolean>;
+  get(key: string): Promise<string | undefined>;
+  getMany(keys: readonly string[]): Promise<(string | undefined)[]>;
+  has(key: string): Promise<boolean>;
+  set(key: string, value: string, options: { readonly ttlMs: number }): Promise<unknown>;
+  /** Deletes a key, and returns whether it existed. */
+  delete(key: string): Promise<boolean>;
+  clear(range: { readonly prefix: string }): Promise<unknown>;
+  items(range: { readonly prefix: string }): AsyncIterable<StoredValue>;
+}
+
+/** The number of items that show whether Keyv has written to a table's map. */
+const SAMPLE_COUNT = 100;
+
+const decoder = new TextDecoder();
+
+export function valuesInOwnMap(source: MoveSource, name: string, isExclusive: boolean): KeyvValues {
+  const own = new OwnMap(source, name, {
+    suffix: 'keyv',
+    codec: string,
+    // A custom serializer can produce any string.
+    mayBeOwn: ({ key, lastWriterWins, siblings }) =>
+      typeof key === 'string' && lastWriterWins && isUtf8(siblings[0]!.value),
+    isRecognized: ({ siblings }) => formOf(decoder.decode(siblings[0]!.value)) === 'envelope',
+    isUsed: async (map) => isExclusive || (await hasKeyvValues(map)),
+  });
+  return valuesInMap(name, environmentOf(own.suffixed).time, (call) => own.use(call));
+}
+
+export function valuesInNamedMap(store: Pick<MapStore, 'map'>, name: string): KeyvValues {
+  const map = resuming(store.map(name, { codec: string })) as ClusterMap<string, MapKey>;
+  return valuesInMap(name, environmentOf(map).time, (call) => call(map));
+}
+
+function valuesInMap(name: string, time: Clock, use: OwnMap<string>['use']): KeyvValues {
+  return {
+    time,
+    kind: 'map',
+    name,
+    mayBeShared: () => use((map) => map.name === name),
+    get: async (key) => use((map) => map.get(key)),
+    getMany: async (keys) => use((map) => map.getMany(keys)),
+    has: async (key) => use((map) => map.has(key)),
+    set: async (key, value, options) => use((map) => map.set(key, value, options)),
+    delete: async (key) => use((map) => map.delete(key)),
+    clear: async (range) => use((map) => (range.prefix === '' ? map.clear() : map.clear(range))),
+    async *items(range) {
+      yield* await use((map) => map.items(range));
+    },
+  };
+}
+
+/** Text counts as Keyv's, because compression and encryption produce it. */
+async function hasKeyvValues(map: ClusterMap<string, MapKey>): Promise<boolean> {
+  try {
+    for await (const value of map.values({ limit: SAMPLE_COUNT })) {
+      const form = formOf(value);
+      if (form === 'envelope' || form === 'text') return true;
+    }
+  } catch (error) {
+    if (
+      !isRingletError(error, 'RINGLET_VALUE_UNREADABLE') &&
+      !isRingletError(error, 'RINGLET_KEY_TYPE')
+    )
+      throw error;
+  }
+  return false;
+}
+
+export function valuesInBucket(cluster: BucketSource, name: string): KeyvValues {
+  const bucket = lastValues(cluster, name, string);
+  return {
+    time: clockOfBucket(bucket),
+    kind: 'bucket',
+    name,
+    mayBeShared: () => true,
+    get: async (key) => (await bucket.get(key)).value,
+    getMany: async (keys) => (await bucket.getMany(keys)).map(({ value }) => value),
+    has: (key) => bucket.has(key),
+    set: (key, value, options) => bucket.put(key, value, options),
+    async delete(key) {
+      const { siblings, context } = await bucket.get(key);
+      if (siblings.length === 0) return false;
+      await bucket.delete(key, { context });
+      return true;
+    },
+    clear: (range) => deleteRange(bucket, range),
+    async *items(range) {
+      for await (const { key, siblings, lastWriterWins } of bucket.items(range))
+        yield { key, value: siblings[0]!.value, lastWriterWins };
+    },
+  };
+}
+
+/** The form of a serialized value. By default, Keyv writes an envelope with `value` and `expires`. */
+export type ValueForm = 'envelope' | 'empty' | 'json' | 'text';
+
+export function formOf(value: string): ValueForm {
+  // Keyv writes this only for `undefined` without a TTL.
+  if (value === '{}') return 'empty';
+  // Only a possible envelope is parsed, because the writes of a custom serializer call this too.
+  if (!/^(?:[[{"]|(?:[-+.\de]+|true|false|null)$)/.test(value)) return 'text';
+  if (!/^\{(?:"value"|"expires")/.test(value)) return 'json';
+  try {
+    const fields = Object.keys(JSON.parse(value));
+    return fields.every((field) => field === 'value' || field === 'expires') ? 'envelope' : 'json';
+  } catch {
+    return 'text';
+  }
+}

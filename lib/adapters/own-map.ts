@@ -1,0 +1,100 @@
+/**
+ * The map in which an adapter keeps its values. Its name has a suffix, as in `products: keyv`, so that a
+ * cache in front of the application's map `products` cannot overwrite that map's items.
+ *
+ * The first call looks for the values that releases up to 0.11.0 stored under the adapter's plain name.
+ * In a cluster, it moves them out of their bucket. On a table, the adapter keeps using their map.
+ *
+ * Invariants:
+ * 1. No call reaches the map until the adapter's record says that the move is complete.
+ * 2. The calls that wait for the move keep their order.
+ */
+import { createHash } from 'node:crypto';
+import { bytes } from '../core/base/codecs.ts';
+import { isRingletError } from '../core/errors.ts';
+import type { ClusterMap, Codec, MapKey, MapOptions } from '../index.ts';
+import { resuming, startSideEffect } from '../maps/api/internal.ts';
+import { AdapterRecord } from './adapter-record.ts';
+import { type BucketValues, type MoveSource, moveBucket } from './bucket-move.ts';
+
+export interface OwnMapOptions<T> extends BucketValues {
+  readonly suffix: 'keyv' | 'level';
+  readonly codec: Codec<T>;
+  /** With `'any'`, the map also accepts the bytes that are reserved for number keys. */
+  readonly keyType?: 'any';
+  /** Returns true if a table's map with the adapter's plain name holds the adapter's values. */
+  readonly isUsed?: (map: ClusterMap<T, MapKey>) => Promise<boolean>;
+}
+
+const NAME_BYTES_MAX = 64;
+
+export class OwnMap<T> {
+  /** The map with the suffix. Only {@link use} knows whether it has the adapter's values. */
+  readonly suffixed: ClusterMap<T, MapKey>;
+  private readonly source: MoveSource;
+  private readonly plain: ClusterMap<T, MapKey>;
+  private readonly options: OwnMapOptions<T>;
+  private opening: Promise<ClusterMap<T, MapKey>> | null = null;
+  private opened: ClusterMap<T, MapKey> | null = null;
+  private waitingCount = 0;
+
+  /** @throws {RingletError} RINGLET_OPTION_INVALID if the name is invalid */
+  constructor(source: MoveSource, name: string, options: OwnMapOptions<T>) {
+    const { codec, keyType, suffix } = options;
+    const mapOptions = { codec, keyType } as MapOptions<T> & { keyType: 'any' };
+    this.source = source;
+    this.options = options;
+    this.plain = resuming(source.map(name, mapOptions));
+    const isShort = Buffer.byteLength(`${name}: ${suffix}`) <= NAME_BYTES_MAX;
+    const stem = isShort ? name : createHash('sha256').update(name).digest('hex').slice(0, 32);
+    this.suffixed = resuming(source.map(`${stem}: ${suffix}`, mapOptions));
+  }
+
+  /** Passes the map to `call` once it has all values. After a failure, the next call resumes the move. */
+  use<Result>(
+    call: (map: ClusterMap<T, MapKey>) => Result | Promise<Result>,
+  ): Result | Promise<Result> {
+    return this.opened !== null && this.waitingCount === 0 ? call(this.opened) : this.wait(call);
+  }
+
+  private async wait<Result>(
+    call: (map: ClusterMap<T, MapKey>) => Result | Promise<Result>,
+  ): Promise<Result> {
+    this.opening ??= startSideEffect(() => this.openWithRetry());
+    const { opening } = this;
+    this.waitingCount++;
+    try {
+      this.opened = await opening;
+    } catch (error) {
+      if (this.opening === opening) this.opening = null;
+      throw error;
+    } finally {
+      this.waitingCount--;
+    }
+    return call(this.opened);
+  }
+
+  /** A failover fails the requests that are in flight, and the move can be repeated safely. */
+  private async openWithRetry(): Promise<ClusterMap<T, MapKey>> {
+    try {
+      return await this.open();
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
+      return this.open();
+    }
+  }
+
+  private async open(): Promise<ClusterMap<T, MapKey>> {
+    const { source, plain, suffixed, options } = this;
+    const record = new AdapterRecord(source, suffixed.name);
+    let state = await record.read();
+    if (state === undefined && source.bucket === undefined) {
+      const isPlain = (await options.isUsed?.(plain)) === true;
+      state = await record.create(isPlain ? plain.name : suffixed.name);
+    }
+    if (state?.isComplete === true) return state.map === plain.name ? plain : suffixed;
+    const target = source.map(suffixed.name, { codec: bytes, keyType: 'any' });
+    await moveBucket({ source, name: plain.name, target, record, values: options }, state);
+    return suffixed;
+  }
+}
