@@ -49,7 +49,7 @@ removeFiles((file) => file.endsWith('.js') && file !== `dist/${TESTING}`);
  */
 const GROUP_PATTERNS = [
   /^lib\/core\/(base|config)\//,
-  /^lib\/(core|client|maps|cluster)\//,
+  /^lib\/(core|client|buckets|maps|cluster)\//,
   /^workers\//,
 ];
 /** Small modules that every host loads on demand, and that would otherwise each become a chunk. */

@@ -56,15 +56,8 @@ const fileRules: readonly FileRule[] = [
     title: 'a file imports only from its own layer or lower layers',
     check: checkRanks,
     bad: [
-      ['lib/core/errors.ts', "import { resolveConfig } from './config/resolve-config.ts';"],
-      ['lib/core/clock/dot.ts', "import { createRing } from '../ring/ring.ts';"],
-      ['lib/core/network/network.ts', "import { Turn } from '../runtime/turn.ts';"],
-      ['lib/core/ring/ring.ts', "import type { Turn } from '../runtime/turn.ts';"],
-      ['lib/simulator/model-host/world/world.ts', "import { simulate } from '../simulate.ts';"],
-      [
-        'workers/storage/store/store-file.ts',
-        "import { lock } from '../directory/directory-lock.ts';",
-      ],
+      ['lib/core/errors.ts', "import { Client } from '../client/client.ts';"],
+      ['lib/maps/api/internal.ts', "import { Bucket } from '../../buckets/bucket.ts';"],
       ['actors/node.ts', "import { Network } from '../lib/core/network/network.ts';"],
       ['actors/node.ts', "import type { LinkSettings } from '../lib/core/network/rules.ts';"],
       ['actors/node.ts', "export { Bucket } from '../lib/buckets/bucket.ts';"],
@@ -72,19 +65,22 @@ const fileRules: readonly FileRule[] = [
         'lib/simulator/model-host/sim.ts',
         "const load = () => import('../../workers/host/thread-host.ts');",
       ],
-      ['workers/host/host.ts', "type Sim = import('../../lib/sim/world/world.ts').World;"],
+      [
+        'workers/host/host.ts',
+        "type Sim = import('../../lib/simulator/model-host/world/world.ts').World;",
+      ],
       ['lib/index.ts', "export { simulate } from './simulator.ts';"],
-      ['lib/adapters/keyv.ts', "import { openHost } from '../../../workers/internal.ts';"],
+      ['lib/adapters/keyv.ts', "import { openHost } from '../../workers/internal.ts';"],
       ['lib/simulator.ts', "import { openHost } from '../workers/host/open-host.ts';"],
-      ['lib/terminal/output.ts', "import { serve } from '../testing/serve/serve.ts';"],
-      ['lib/emulators/serve.ts', "import { Output } from '../../terminal/output.ts';"],
+      ['lib/terminal/output.ts', "import { serve } from '../emulators/serve.ts';"],
+      ['lib/emulators/serve.ts', "import { Output } from '../terminal/output.ts';"],
       ['lib/benchmarking/run/session.ts', "import { backlogsOf } from '../verdicts/backlog.ts';"],
       ['lib/new.ts', 'export {};'],
     ],
   },
   {
     title:
-      'layers below the host use no Node.js, packages, clocks or randomness, and actors never await',
+      'deterministic layers use no Node.js, packages, clocks or randomness, and actors never await',
     check: checkForbidden,
     bad: [
       ['lib/core/base/prng.ts', "import { randomInt } from 'node:crypto';"],
@@ -112,7 +108,7 @@ const fileRules: readonly FileRule[] = [
         'lib/local-cluster/web-ui/server.ts',
         "import type { World } from '../../sim/world/world.ts';",
       ],
-      ['lib/cli/inspect.ts', "import { quote } from '../../workers/store/store-file.ts';"],
+      ['lib/cli/inspect.ts', "import { quote } from '../../workers/storage/store/store-file.ts';"],
       ['lib/adapters/keyv.ts', "export { Bucket } from '../../api/bucket/bucket.ts';"],
     ],
   },
@@ -200,13 +196,18 @@ test('there are no import cycles', (t) => {
   t.deepEqual(checkCircles(sources), []);
 });
 
-test('no two directories of lib import each other', (t) => {
+test('no two sibling directories import each other, at any depth', (t) => {
   const files = [
     parseSource('lib/a/low.ts', 'export {};'),
     parseSource('lib/a/high.ts', "import './low.ts';\nimport '../b/middle.ts';"),
     parseSource('lib/b/middle.ts', "import '../a/low.ts';"),
   ];
   t.deepEqual(checkDirectoryCircles(files), ['lib/a > lib/b > lib/a']);
+  const nested = [
+    parseSource('workers/a/x/one.ts', "import '../y/deep/two.ts';\nimport '../shared.ts';"),
+    parseSource('workers/a/y/three.ts', "import '../x/one.ts';"),
+  ];
+  t.deepEqual(checkDirectoryCircles(nested), ['workers/a/x > workers/a/y > workers/a/x']);
   t.deepEqual(checkDirectoryCircles(sources), []);
 });
 

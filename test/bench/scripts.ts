@@ -53,7 +53,7 @@ export function createCheckout(patch: string): string {
       },
     };`;
   const jobs = `
-    import { JobQueue as Original } from ${source('embedding/adapters/jobs.ts')};
+    import { JobQueue as Original } from ${source('adapters/jobs.ts')};
     export function JobQueue(...given) {
       const store = new Original(...given);
       ${patch};

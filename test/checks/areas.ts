@@ -22,7 +22,7 @@ export const areas: Readonly<Record<string, Area>> = {
       unit/replica/ unit/request/ threads/nodes/ring simulator: zone-kills`,
   },
   client: {
-    paths: 'lib/client/ lib/cluster/ lib/index.ts test/helpers/cluster/',
+    paths: 'lib/client/ lib/buckets/ lib/cluster/ lib/index.ts test/helpers/cluster/',
     checks: `unit/bucket/ unit/client/ unit/cluster/ sim/ threads/requests/ threads/locations
       threads/local-quorums threads/compatibility threads/ignored-arguments package/ simulator:more-1`,
   },
@@ -49,7 +49,7 @@ export const areas: Readonly<Record<string, Area>> = {
       'unit/thread/ threads/shared/ threads/requests/ stores/client stores/guest shared-kills',
   },
   backups: {
-    paths: `workers/storage/backup/ workers/storage/directory/manifest/ lib/cli/backup lib/cli/continuous-backup/
+    paths: `workers/storage/backup/ workers/host/backup/ workers/storage/directory/manifest/ lib/cli/backup lib/cli/continuous-backup/
       lib/cli/restore lib/cli/take-backup test/helpers/follow/ test/helpers/restore/`,
     checks: `unit/host/ threads/follow/ threads/files/backup threads/files/restore
       threads/files/incomplete threads/files/directory cli/backup cli/restore cli/copy
@@ -71,7 +71,7 @@ export const areas: Readonly<Record<string, Area>> = {
     checks: 'threads/table/ stores/ cli/move table-kills try-table',
   },
   servers: {
-    paths: 'lib/testing/ lib/cli/serve test/helpers/serve/ test/redis-packages/',
+    paths: 'lib/emulators/ lib/testing/ lib/cli/serve test/helpers/serve/ test/redis-packages/',
     checks:
       'unit/serve/ property/serve/ threads/serve/ cli/serve cli/import-tables stores/table redis',
   },
@@ -81,7 +81,7 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   simulator: {
     paths:
-      'lib/simulator/model-host lib/faults/ lib/cli/sim lib/search/ lib/cli/seed-options.ts test/simulator/ test/sim/ test/helpers/real-host/',
+      'lib/simulator lib/faults/ lib/cli/sim lib/search/ lib/cli/seed-options.ts test/simulator/ test/sim/ test/helpers/real-host/',
     checks:
       'unit/sim/ sim/ property/cluster/ cli/sim cli/suite simulator: bulk-sweep host-sweep:more',
   },
@@ -92,7 +92,7 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   'ringlet bench': {
     paths:
-      'lib/benchmarking/ lib/simulator/real-host/ lib/cli/bench lib/cli/paper test/helpers/load/',
+      'lib/benchmarking/ lib/search/trial/ lib/simulator/real-host/ lib/cli/bench lib/cli/paper test/helpers/load/',
     checks: 'unit/bench/ unit/cli/ unit/virtual-host/ cli/bench cli/sim- cli/paper bench/timelines',
   },
   'load generator': {

@@ -68,9 +68,9 @@ test.serial('writes reject values of 400 MB', (t) => {
   const program = `
     import { promisify } from 'node:util';
     import { Cluster, json, string } from '${LIB}index.ts';
-    import { JobQueue } from '${LIB}embedding/adapters/jobs.ts';
-    import { SessionStore } from '${LIB}embedding/adapters/session.ts';
-    import { structured } from '${LIB}embedding/adapters/structured.ts';
+    import { JobQueue } from '${LIB}adapters/jobs.ts';
+    import { SessionStore } from '${LIB}adapters/session.ts';
+    import { structured } from '${LIB}adapters/structured.ts';
     const cluster = await Cluster.open({ nodes: 1, durability: 'memory' });
     const text = 'x'.repeat(4e8);
     const rows = Array(40_000).fill({ text: 'x'.repeat(10_000) });

@@ -117,7 +117,8 @@ class Reference {
   private pageOf(symbol: ts.Symbol): string {
     const { page, topics } = this.homes.get(symbol)!;
     const { fileName } = symbol.declarations![0]!.getSourceFile();
-    return topics.find(({ directory }) => fileName.includes(`/dist/${directory}`))?.page ?? page;
+    const isInside = (directory: string) => fileName.includes(`/dist/${directory}`);
+    return topics.find(({ directories }) => directories.some(isInside))?.page ?? page;
   }
 
   private describeReexports(symbols: readonly ts.Symbol[], page: string): string {

@@ -2,11 +2,11 @@
 import path from 'node:path';
 import { readText } from '../project/project-files.ts';
 
-/** A further reference page of an entry point, for the declarations of one source directory. */
+/** A further reference page of an entry point, for the declarations of some source directories. */
 export interface Topic {
   readonly title: string;
   readonly page: string;
-  readonly directory: string;
+  readonly directories: readonly string[];
 }
 
 export interface EntryPoint {
@@ -23,8 +23,8 @@ export interface EntryPoint {
 
 /** The main entry point is too large for one page. */
 const mainTopics: readonly Topic[] = [
-  { title: 'maps', page: 'api-maps.md', directory: 'lib/maps/' },
-  { title: 'buckets', page: 'api-buckets.md', directory: 'lib/client/' },
+  { title: 'maps', page: 'api-maps.md', directories: ['lib/maps/'] },
+  { title: 'buckets', page: 'api-buckets.md', directories: ['lib/buckets/', 'lib/client/'] },
 ];
 
 const manifest = JSON.parse(readText('package.json')) as {

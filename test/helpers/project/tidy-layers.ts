@@ -1,7 +1,8 @@
 /**
  * Defines the project's layers: the directories in each, and what they must not use.
  *
- * A file may import only from its own layer or from a layer of lower rank.
+ * A file may import only from its own layer or from a layer of lower rank. Within a layer, no two sibling
+ * directories may import each other (`checkDirectoryCircles` in `test/helpers/project/tidy-rules.ts`).
  */
 
 interface Layer {
@@ -11,99 +12,31 @@ interface Layer {
 }
 
 /**
- * The layers by rank, lowest first. Layers of the same rank do not import each other. The ranks
- * subdivide the rows of the table in ARCHITECTURE.md, and must keep its order.
+ * The layers by rank, lowest first. Layers of the same rank do not import each other. The ranks must keep the order of
+ * the table in ARCHITECTURE.md.
  */
 const ranks: readonly (readonly string[])[] = [
-  ['lib/core/error-codes.ts'],
-  ['lib/core/errors.ts'],
-  ['lib/core/error-serialization.ts'],
-  ['lib/core/base/'],
-  ['lib/core/clock/', 'lib/core/ring/'],
-  ['lib/core/config/'],
-  ['lib/core/protocol/'],
-  ['lib/core/network/', 'lib/core/store/'],
-  ['lib/core/runtime/', 'lib/core/scan/'],
-  ['actors/replica/'],
-  ['actors/ring/', 'actors/maintenance/'],
-  ['actors/request/'],
+  ['lib/core/'],
   ['actors/'],
   ['lib/client/'],
   ['lib/buckets/'],
-  ['lib/maps/contract/format/'],
-  ['lib/maps/contract/order/'],
-  ['lib/maps/contract/admission/'],
-  ['lib/maps/contract/store/'],
-  ['lib/maps/contract/reads/'],
-  ['lib/maps/sequencer/requests/'],
-  ['lib/maps/sequencer/tracking/'],
-  ['lib/maps/sequencer/intents/', 'lib/maps/sequencer/cache/'],
-  ['lib/maps/sequencer/index/'],
-  ['lib/maps/sequencer/recovery/'],
-  ['lib/maps/sequencer/reads/'],
-  ['lib/maps/sequencer/unique/'],
-  ['lib/maps/sequencer/commit/'],
-  ['lib/maps/sequencer/pipeline/'],
-  ['lib/maps/sequencer/isolation/'],
-  ['lib/maps/sequencer/'],
-  ['lib/maps/sequencer/counts/', 'lib/maps/sequencer/watch/'],
-  ['lib/maps/sequencer/access/'],
-  ['lib/maps/api/options/'],
-  ['lib/maps/api/format/'],
-  ['lib/maps/api/reads/'],
-  ['lib/maps/api/index/'],
-  ['lib/maps/api/calls/'],
-  ['lib/maps/api/bulk/', 'lib/maps/api/watch/'],
-  ['lib/maps/api/public/'],
-  ['lib/maps/api/transactions/'],
-  ['lib/maps/api/'],
+  ['lib/maps/'],
   ['lib/cluster/'],
   ['lib/recovery/'],
-  ['lib/simulator/shared/disk/', 'lib/simulator/model-host/plan/'],
-  ['lib/simulator/model-host/world/'],
-  ['lib/simulator/model-host/faults/'],
-  ['lib/simulator/model-host/checkers/'],
-  ['lib/simulator/model-host/'],
-  ['workers/system/'],
-  ['workers/transport/'],
-  ['workers/storage/wal/'],
-  ['workers/storage/store/'],
-  ['workers/storage/backup/stores/', 'workers/system/idle-workers.ts'],
-  [
-    'workers/storage/directory/',
-
-    'workers/thread/',
-    'workers/system/thread-worker.ts',
-  ],
-  ['workers/storage/backup/writer/'],
-  ['workers/host/backup/'],
-  ['workers/host/'],
-  ['workers/storage/backup/follow/', 'workers/storage/inspect/', 'workers/shared/'],
-  [
-    'workers/storage/backup/restore/',
-    'workers/storage/backup/snapshot/',
-    'workers/storage/recover/',
-  ],
-  ['workers/internal.ts'],
+  ['workers/'],
   ['lib/jobs/'],
   ['lib/index.ts'],
+  ['lib/simulator/'],
   ['lib/simulator.ts'],
-  ['lib/simulator/real-host/'],
   ['lib/terminal/'],
-  ['lib/terminal/input/'],
   ['lib/faults/'],
-  ['lib/adapters/', 'lib/dynamodb/maps/', 'lib/dynamodb/move/'],
-  ['lib/dynamodb/move/command/'],
+  ['lib/adapters/'],
+  ['lib/dynamodb/'],
   ['lib/emulators/'],
-  ['lib/emulators/listen.ts', 'lib/emulators/table-import/'],
-  ['lib/testing/try/'],
-  ['lib/testing/setup/'],
-  ['lib/local-cluster/history/', 'lib/local-cluster/index-input.ts'],
-  ['lib/local-cluster/web-ui/'],
-  ['lib/local-cluster/web-ui/browser/', 'lib/local-cluster/servers/'],
-  ['lib/local-cluster/daemon/', 'lib/local-cluster/repl/'],
-  ['lib/benchmarking/charts/', 'lib/benchmarking/define-workload.ts'],
+  ['lib/testing/'],
+  ['lib/local-cluster/'],
   // The benchmark is a pipeline. Its modes, and the files after them, connect the stages.
+  ['lib/benchmarking/charts/', 'lib/benchmarking/define-workload.ts'],
   ['lib/benchmarking/options/'],
   ['lib/benchmarking/plan/'],
   ['lib/benchmarking/workloads/'],
@@ -113,8 +46,7 @@ const ranks: readonly (readonly string[])[] = [
   ['lib/benchmarking/report/'],
   ['lib/benchmarking/modes/'],
   ['lib/benchmarking/'],
-  ['lib/benchmarking/paper/'],
-  ['lib/cli/continuous-backup/', 'lib/cli/demo/', 'lib/search/'],
+  ['lib/search/'],
   ['lib/cli/', 'examples/'],
   ['bench/'],
   ['test/'],
@@ -132,11 +64,26 @@ export function layersOutOfOrder(paths: readonly string[]): string[] {
   return shipped.filter(isMisplaced).map(({ path }) => path);
 }
 
-/** Layers below this rank use no threads, files, clocks or packages. See {@link hostNames}. */
-export const HOST_RANK = layers.find(({ path }) => path === 'workers/system/')!.rank;
+/** These directories use no threads, files, clocks or packages, so that a seed determines a run. */
+const deterministic = [
+  'lib/core/',
+  'actors/',
+  'lib/client/',
+  'lib/buckets/',
+  'lib/maps/',
+  'lib/cluster/',
+  'lib/recovery/',
+  'lib/simulator/shared/',
+  'lib/simulator/model-host/',
+  'lib/simulator/internal.ts',
+];
+
+export function isDeterministic(file: string): boolean {
+  return deterministic.some((path) => isWithin(file, path));
+}
 
 /**
- * The globals that are forbidden below {@link HOST_RANK}. Node.js modules and packages are
+ * The globals that are forbidden in deterministic code. Node.js modules and packages are
  * forbidden there too.
  */
 export const hostNames: readonly string[] = [
@@ -190,6 +137,7 @@ const refusals: readonly Refusal[] = [
       'lib/core/network/',
       'lib/core/store/',
       'lib/simulator/model-host/',
+      'lib/simulator/shared/',
       'test/simulator/',
     ],
     imports: [],
@@ -209,20 +157,25 @@ const refusals: readonly Refusal[] = [
     rule: 'no `lib/maps/sequencer/`: callers know a store only through `lib/maps/contract/`',
   },
   {
-    paths: ['lib/client/', 'lib/maps/', 'lib/cluster/'],
+    paths: ['lib/maps/'],
+    imports: ['lib/buckets/'],
+    names: [],
+    rule: 'no `lib/buckets/`: what both APIs use is in `lib/client/`',
+  },
+  {
+    paths: ['lib/client/', 'lib/buckets/', 'lib/maps/', 'lib/cluster/'],
     imports: ['actors/'],
     names: [],
     rule: 'no `actors/`: applications reach nodes by messages alone',
   },
   {
-    paths: ['workers/', 'lib/index.ts'],
-    imports: ['lib/simulator/model-host/'],
-    names: [],
-    rule: 'no `lib/simulator/model-host/`: a real cluster carries no simulator',
-  },
-  {
-    paths: ['lib/simulator.ts'],
-    imports: ['workers/', 'lib/index.ts'],
+    paths: [
+      'lib/simulator.ts',
+      'lib/simulator/internal.ts',
+      'lib/simulator/shared/',
+      'lib/simulator/model-host/',
+    ],
+    imports: ['workers/', 'lib/jobs/', 'lib/index.ts', 'lib/simulator/real-host/'],
     names: [],
     rule: 'no `workers/`: the simulator runs in browsers',
   },
@@ -234,15 +187,18 @@ const refusals: readonly Refusal[] = [
   },
   {
     paths: ['lib/adapters/', 'lib/emulators/dynamo/', 'lib/emulators/redis/'],
-    imports: ['workers/internal.ts', 'lib/simulator/model-host/'],
+    imports: ['workers/internal.ts', 'lib/simulator/'],
     names: [],
-    rule: 'no inner entries of `workers/` and `lib/simulator/model-host/`: they use what every application can',
+    rule: 'no inner entries of `workers/` and `lib/simulator/`: they use what every application can',
   },
   {
     paths: [
       'lib/adapters/',
       'lib/dynamodb/maps/',
-      'lib/emulators/',
+      'lib/emulators/dynamo/',
+      'lib/emulators/redis/',
+      'lib/emulators/serve.ts',
+      'lib/emulators/served-cluster.ts',
       'lib/local-cluster/web-ui/',
       'lib/benchmarking/define-workload.ts',
       'examples/',
@@ -261,6 +217,8 @@ const guests = [
   'lib/local-cluster/',
   'lib/simulator/real-host/',
   'lib/benchmarking/',
+  'lib/search/',
+  'lib/emulators/',
   'lib/testing/',
   'lib/terminal/',
   'lib/faults/',

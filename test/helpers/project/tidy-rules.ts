@@ -4,7 +4,14 @@
  */
 import path from 'node:path';
 import ts from 'typescript';
-import { HOST_RANK, hostNames, isHiddenFrom, isWithin, layerOf, refusedIn } from './tidy-layers.ts';
+import {
+  hostNames,
+  isDeterministic,
+  isHiddenFrom,
+  isWithin,
+  layerOf,
+  refusedIn,
+} from './tidy-layers.ts';
 import { lineOf, type SourceFile, walk } from './tidy-sources.ts';
 
 /** Files that are loaded by something other than an import, each with what loads it. */
@@ -95,29 +102,36 @@ export function checkCircles(files: readonly SourceFile[]): string[] {
   return circles;
 }
 
-/** Checks that no two directories of `lib` import each other, even indirectly. An entry point counts as a directory. */
+/** Checks that no two sibling directories inside `lib`, `actors` or `workers` import each other, even indirectly. */
 export function checkDirectoryCircles(files: readonly SourceFile[]): string[] {
-  const directoryOf = (path: string | null) => /^lib\/[^/]+/.exec(path ?? '')?.[0] ?? null;
-  const directories = [...Map.groupBy(files, ({ path }) => directoryOf(path))].flatMap(
-    ([directory, members]) => {
-      if (directory === null) return [];
-      const imports = members
-        .flatMap(({ imports }) => imports.map((one) => ({ ...one, path: directoryOf(one.path) })))
-        .filter(({ path }) => path !== directory);
-      return [{ ...members[0]!, path: directory, imports }];
-    },
-  );
-  return [...new Set(checkCircles(directories))];
+  const directories = new Map<string, SourceFile>();
+  for (const file of files.filter(({ path }) => /^(?:lib|actors|workers)\//.test(path))) {
+    const from = file.path.split('/').slice(0, -1);
+    for (const one of file.imports) {
+      const to = one.path?.split('/').slice(0, -1) ?? [];
+      const depth = from.findIndex((name, at) => name !== to[at]);
+      if (depth < 1 || depth === to.length) continue;
+      const [path, imported] = [from, to].map((names) => names.slice(0, depth + 1).join('/'));
+      const known = directories.get(path!)?.imports ?? [];
+      if (known.some((other) => other.path === imported)) continue;
+      directories.set(path!, {
+        ...file,
+        path: path!,
+        imports: [...known, { ...one, path: imported! }],
+      });
+    }
+  }
+  return checkCircles([...directories.values()]);
 }
 
 /**
- * Checks that layers below the host's rank use no Node.js module, package, clock or randomness, and
+ * Checks that deterministic code uses no Node.js module, package, clock or randomness, and
  * that each layer avoids its own forbidden names.
  */
 export function checkForbidden(file: SourceFile): string[] {
   const layer = layerOf(file.path);
   if (layer === null) return [];
-  const isHost = layer.rank >= HOST_RANK;
+  const isHost = !isDeterministic(file.path);
   const names = [...(isHost ? [] : hostNames), ...refusedIn(file.path).names];
   const foreign = isHost ? [] : file.imports.filter(({ path }) => path === null);
   return [
