@@ -148,12 +148,12 @@ export const instanceMutants: readonly Mutant[] = [
     'search-ignores-recovery',
     'a seed passes although its application never recovers',
     'keeps a rejected promise',
-    [`${engine}/workloads/module/running.ts`, 'interrupted.add(name);', ';'],
+    [`${engine}/workloads/running-module.ts`, 'interrupted.add(name);', ';'],
   ),
   inProcesses(
     'story-invents-write',
     'a story takes an unsent write for one in between',
     'no write that was not sent',
-    [`${engine}/trial/call-patterns.ts`, ' && endRank < call.endRank'],
+    ['lib/search/trial/call-patterns.ts', ' && endRank < call.endRank'],
   ),
 ];

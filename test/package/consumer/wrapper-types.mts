@@ -1,6 +1,5 @@
 /**
- * Type tests of an application's own stores, stubs and wrappers. Its stores have `transaction()` only in the
- * form that lists its items. This file is only compiled.
+ * Type tests of an application's own stores, stubs and wrappers. This file is only compiled.
  */
 import type {
   Cluster,
@@ -20,20 +19,23 @@ import type { SimulatedCluster } from 'ringlet/simulator';
 type Untyped = (items: readonly ItemOf[], change?: unknown, options?: unknown) => Promise<never>;
 
 export function checkStores(cluster: Cluster, untyped: Untyped): MapStore[] {
-  const rest = { map: cluster.map.bind(cluster), maps: () => cluster.maps(), close() {} };
-  const transactions: MapStore['transaction'][] = [
-    untyped,
-    cluster.transaction.bind(cluster),
-    (items, change) => untyped(items.slice(), change),
-    (items, change, options) => untyped(items.slice(), change, options),
-    (...args) => untyped(args[0], args[1], args[2]),
-  ];
+  const rest = {
+    map: cluster.map.bind(cluster),
+    snapshot: cluster.snapshot.bind(cluster),
+    maps: () => cluster.maps(),
+    close() {},
+  };
+  const transactions: MapStore['transaction'][] = [untyped, cluster.transaction.bind(cluster)];
   return transactions.map((transaction) => ({ ...rest, transaction }));
 }
 
-export function checkJobSource({ map }: MapStore, untyped: Untyped): JobQueue<string> {
-  const source: JobSource = { map, transaction: (items, change) => untyped(items, change) };
+export function checkJobSource({ map }: MapStore, transaction: Untyped): JobQueue<string> {
+  const source: JobSource = { map, transaction };
   return new JobQueue<string>(source, 'jobs');
+}
+
+export function checkStoreCallbacks(store: MapStore): Promise<number>[] {
+  return [store.snapshot(async () => 1), store.transaction(async () => 1)];
 }
 
 export function checkMethods(store: MapStore, untyped: Untyped, simulated: SimulatedCluster): void {

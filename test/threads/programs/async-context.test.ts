@@ -67,7 +67,7 @@ const mapCases: Cases<Pick<MapStore, 'map' | 'transaction'>> = {
       Promise.all([1, 2, 3].map((n) => store.map('hot').update('k', () => see(n)))),
   },
   'a transaction': {
-    covers: ['MapStore.transaction'],
+    covers: [],
     run(store, { name, see }) {
       const map = store.map('hot');
       return store.transaction(

@@ -121,7 +121,7 @@ test('the tables name only existing files and checks', (t) => {
 
 test('every source file is in an area, and every rotating check belongs to some source file', (t) => {
   const sources = files.filter((file) =>
-    /^(actors|bench|examples|lib|workers)\/|^build/.test(file),
+    /^(actors|bench|examples|lib|workers|test\/simulator)\/|^build/.test(file),
   );
   t.deepEqual(
     sources.filter((file) => areaOf(file) === undefined),
