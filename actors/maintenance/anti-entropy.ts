@@ -25,7 +25,7 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { intervalOf, wholePartition } from '../../lib/core/base/key-interval.ts';
 import type { Background } from '../../lib/core/config/background.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
+import type { InternalLimits } from '../../lib/core/config/limits.ts';
 import {
   type RangeRoot,
   type RangeState,
@@ -72,7 +72,7 @@ interface AntiEntropyOptions {
   readonly collector: ComparisonParts['collector'];
   readonly trees: RangeTrees;
   readonly ids: RequestIds;
-  readonly limits: Pick<Limits, 'syncCountMax'>;
+  readonly limits: Pick<InternalLimits, 'syncCountMax'>;
   readonly background: Pick<Background, 'antiEntropyMs'>;
 }
 

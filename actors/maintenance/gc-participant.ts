@@ -16,7 +16,7 @@ import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/a
 import { assert } from '../../lib/core/base/assert.ts';
 import { NO_BYTES } from '../../lib/core/base/bytes.ts';
 import { decodeVersionSet, expiryOf } from '../../lib/core/clock/version-set.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
+import type { InternalLimits } from '../../lib/core/config/limits.ts';
 import {
   type Collect,
   type CollectCheck,
@@ -55,7 +55,7 @@ export interface GcParticipantOptions {
   readonly removal: Pick<RecordRemoval, 'collect' | 'pruneVector'>;
   readonly hints: Pick<HintTable, 'hasAny'>;
   readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'gaps'>;
-  readonly limits: Pick<Limits, 'spentCountMax'>;
+  readonly limits: Pick<InternalLimits, 'spentCountMax'>;
 }
 
 /** The keys to garbage-collect, with the digest of each key's record. */

@@ -31,7 +31,7 @@ import { backoffMs } from '../../lib/core/base/backoff.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import type { Background } from '../../lib/core/config/background.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
+import type { InternalLimits } from '../../lib/core/config/limits.ts';
 import {
   type ReplicaPutReply,
   rangeOwed,
@@ -60,7 +60,7 @@ interface HintedHandoffOptions {
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly losses: Pick<LossDetector, 'detectLoss'>;
   readonly ids: Pick<RequestIds, 'take'>;
-  readonly limits: Pick<Limits, 'handoffCountMax'>;
+  readonly limits: Pick<InternalLimits, 'handoffCountMax'>;
   readonly background: Pick<Background, 'handoffMs'>;
 }
 

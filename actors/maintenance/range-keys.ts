@@ -22,7 +22,7 @@ import {
 } from '../../lib/core/base/address.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
+import type { InternalLimits } from '../../lib/core/config/limits.ts';
 import { type ComparedRange, replicaPut, type SyncKeys } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { DIGEST_BYTES, type Digest, encodeDigests } from '../../lib/core/store/digest.ts';
@@ -38,7 +38,7 @@ interface RangeKeysOptions {
   readonly replica: Pick<Replica, 'read' | 'epochOf'>;
   readonly store: WalkSource;
   readonly trees: RangeTrees;
-  readonly limits: Pick<Limits, 'syncCountMax'>;
+  readonly limits: Pick<InternalLimits, 'syncCountMax'>;
 }
 
 /** A node's counters for the records that it sends during anti-entropy. */

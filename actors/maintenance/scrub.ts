@@ -21,7 +21,7 @@
  */
 import { allPartitions, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
 import type { Background } from '../../lib/core/config/background.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
+import type { InternalLimits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { HintTable } from '../replica/hint-table.ts';
@@ -32,7 +32,7 @@ import { TreeBuilder, type TreeBuilderOptions } from './tree-builder.ts';
 interface ScrubOptions extends TreeBuilderOptions {
   readonly store: WalkSource & Pick<PartitionStore, 'get' | 'notes' | 'dropCaches'>;
   readonly hints: Pick<HintTable, 'nextPartition' | 'entries' | 'drop'>;
-  readonly limits: Pick<Limits, 'maintainCountMax'>;
+  readonly limits: Pick<InternalLimits, 'maintainCountMax'>;
   readonly background: Pick<Background, 'scrubPeriodMs'>;
   /** The delay between the first tick and the first pass. @default 0 */
   readonly scrubDelayMs?: number | undefined;

@@ -20,7 +20,7 @@ import type {
 import { assert } from '../../lib/core/base/assert.ts';
 import { ByteReader, ByteWriter, equalBytes } from '../../lib/core/base/bytes.ts';
 import { decodeVersionSet } from '../../lib/core/clock/version-set.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
+import type { InternalLimits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import {
   CORRUPT,
@@ -50,7 +50,7 @@ interface HintTableOptions {
   readonly metadata: PartitionMetadata;
   readonly pending: Pick<PendingWrites, 'onChange'>;
   readonly floor: DotFloor;
-  readonly limits: Pick<Limits, 'hintCountMax' | 'hintBytesMax'>;
+  readonly limits: Pick<InternalLimits, 'hintCountMax' | 'hintBytesMax'>;
   /** Tells clients which partitions have hints. It is `null` if the node has no read cache. */
   readonly readCache: Pick<ReadCachePublisher, 'onHintsChanged'> | null;
 }

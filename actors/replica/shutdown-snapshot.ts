@@ -16,7 +16,7 @@
  */
 import { allPartitions, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter, equalBytes, NO_BYTES } from '../../lib/core/base/bytes.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
+import type { InternalLimits } from '../../lib/core/config/limits.ts';
 import { digestBytes } from '../../lib/core/store/digest.ts';
 import {
   CORRUPT,
@@ -39,7 +39,7 @@ interface ShutdownSnapshotOptions {
     'firstExpiryOf' | 'restore' | 'led' | 'saveScan' | 'resumeScan'
   >;
   readonly partitionCount: number;
-  readonly limits: Pick<Limits, 'spentCountMax'>;
+  readonly limits: Pick<InternalLimits, 'spentCountMax'>;
 }
 
 /** The saved Merkle trees and first expiry time of a partition. A `null` member requires a scan. */

@@ -36,7 +36,7 @@ import {
   type VersionSet,
 } from '../../lib/core/clock/version-set.ts';
 import type { Background } from '../../lib/core/config/background.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
+import type { InternalLimits } from '../../lib/core/config/limits.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { sizeOfEntry } from '../../lib/core/store/outline.ts';
@@ -48,7 +48,7 @@ interface TombstoneSearchOptions {
   readonly self: ActorAddress;
   readonly ring: Pick<RingView, 'owners' | 'partitionsOf'>;
   readonly store: WalkSource;
-  readonly limits: Pick<Limits, 'collectCountMax' | 'spentCountMax'>;
+  readonly limits: Pick<InternalLimits, 'collectCountMax' | 'spentCountMax'>;
   readonly background: Pick<Background, 'collectMs'>;
   /** The maximum clock skew at which the members still agree on what has expired. */
   readonly clockSkewMsMax: number;
@@ -476,7 +476,7 @@ function newScan(partition: PartitionId): PartitionScan {
 export function isCollectable(
   set: VersionSet,
   wallMs: number,
-  { spentCountMax }: Pick<Limits, 'spentCountMax'>,
+  { spentCountMax }: Pick<InternalLimits, 'spentCountMax'>,
 ): boolean {
   return expiryOf(set) <= wallMs || unusedEntryCount(set) > spentCountMax;
 }

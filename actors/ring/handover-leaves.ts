@@ -17,7 +17,7 @@ import type {
   RecordKey,
   RequestId,
 } from '../../lib/core/base/address.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
+import type { InternalLimits } from '../../lib/core/config/limits.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import {
   type RangeName,
@@ -36,7 +36,7 @@ export interface HandoverLeavesOptions {
   readonly ring: Pick<RingView, 'owners' | 'ownersNewestFirst'>;
   readonly trees: Pick<RangeTrees, 'countOf' | 'factorsOf' | 'isOwner' | 'rootOf' | 'treeOf'>;
   readonly ids: Pick<RequestIds, 'take'>;
-  readonly limits: Pick<Limits, 'syncCountMax'>;
+  readonly limits: Pick<InternalLimits, 'syncCountMax'>;
 }
 
 interface TrackedRange extends RangeName {

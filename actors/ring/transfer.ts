@@ -31,7 +31,7 @@ import type {
   RequestId,
 } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
+import type { InternalLimits } from '../../lib/core/config/limits.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import {
   type TransferRead,
@@ -73,7 +73,7 @@ interface TransfersOptions {
   readonly peers: Pick<FailureDetector, 'healthOf'>;
   readonly losses: Pick<LossDetector, 'isGone' | 'detectLoss'>;
   readonly ids: Pick<RequestIds, 'take'>;
-  readonly limits: Pick<Limits, 'mailboxBytesMax'>;
+  readonly limits: Pick<InternalLimits, 'mailboxBytesMax'>;
   /** Overrides {@link SPLIT_COUNT_MIN}. */
   readonly splitCountMin?: number;
 }

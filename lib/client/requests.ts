@@ -15,7 +15,7 @@ import { addAbortListener, removeAbortListener } from '../core/base/abort-listen
 import type { ActorAddress, RequestId } from '../core/base/address.ts';
 import { callName } from '../core/base/check.ts';
 import { EMPTY_VECTOR } from '../core/clock/version-vector.ts';
-import { hasSmallBudget, type Limits } from '../core/config/limits.ts';
+import { hasSmallBudget, type InternalLimits, type Limits } from '../core/config/limits.ts';
 import { abortError, type RingletError } from '../core/errors.ts';
 import { clientPutReply, MessageKind, type RequestStalled } from '../core/protocol/messages.ts';
 import type { Probe } from '../core/runtime/actor.ts';
@@ -44,7 +44,7 @@ import { SendWindow } from './send-window.ts';
 import { StalledRequests } from './stalled-requests.ts';
 
 export type ClientLimits = Pick<
-  Limits,
+  Limits & InternalLimits,
   | 'clientCountMax'
   | 'clientSentCountMax'
   | 'clientHeldCountMax'

@@ -71,11 +71,15 @@ import { watchMutants } from './gallery/watches.ts';
 import { zoneMutants } from './gallery/zones.ts';
 import type { Mutant } from './mutant.ts';
 
-/** The assertions of maps, and I39, would stop a simulated run before its other checkers could show that they detect the bug. */
+/**
+ * The assertions of maps, and I39, would stop a simulated run before its other checkers could show
+ * that they detect the bug. Those of the collector would do so for all of its mutants, so one of them
+ * also runs without assertions.
+ */
 function withoutAssertions(mutant: Mutant): Mutant {
   const { test, changes } = mutant;
-  if (test !== undefined || !changes.some(({ file }) => file.startsWith('lib/maps/')))
-    return mutant;
+  const isOfMaps = test === undefined && changes.some(({ file }) => file.startsWith('lib/maps/'));
+  if (!isOfMaps && mutant.id !== 'collected-by-time') return mutant;
   const disabled = {
     file: 'lib/core/base/assert.ts',
     replace: 'if (!condition)',

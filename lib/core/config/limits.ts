@@ -37,42 +37,6 @@ export interface Limits {
   /** The maximum size in bytes of the `context` that is passed to a bucket write. @default 16384 */
   readonly contextBytesMax: number;
   /**
-   * For internal use. The maximum number of messages in each of a node's queues of incoming messages. The queue for
-   * internal control messages is exempt. Keep it well above the replication factor, or requests
-   * that need a response from every replica can never succeed.
-   *
-   * @default 10000
-   */
-  readonly mailboxCountMax: number;
-  /**
-   * For internal use. The maximum total size in bytes of the values and records in each of a node's mailbox queues,
-   * except the control queue.
-   *
-   * @default 33554432 (32 MiB), or less with a smaller memory budget
-   */
-  readonly mailboxBytesMax: number;
-  /**
-   * For internal use. The maximum number of control messages, such as health probes and gossip, that can be queued at
-   * a node. Each member adds room for four more, because all of them reply to a restarting node.
-   *
-   * @default 1000
-   */
-  readonly controlCountMax: number;
-  /**
-   * For internal use. The maximum number of messages that the nodes of one thread process in one batch (a turn),
-   * although each node may always process 32. A higher value increases both throughput and latency.
-   *
-   * @default 512
-   */
-  readonly turnCountMax: number;
-  /**
-   * For internal use. The maximum number of requests that one node coordinates concurrently. The node rejects further
-   * requests as overloaded.
-   *
-   * @default 10000
-   */
-  readonly coordinatorCountMax: number;
-  /**
    * The maximum number of pending requests of one client, both in flight and queued. Further
    * requests fail with RINGLET_OVERLOADED.
    *
@@ -110,34 +74,6 @@ export interface Limits {
    */
   readonly clientHeldBytesMax: number;
   /**
-   * For internal use. The flow control window between threads: the number of bytes that one thread can send to
-   * another before it must wait for an acknowledgment.
-   *
-   * @default 8388608 (8 MiB), or less with a smaller memory budget
-   */
-  readonly linkCreditBytes: number;
-  /**
-   * For internal use. The maximum number of bytes that a thread queues while flow control stops it from sending to
-   * another thread. Further messages are rejected.
-   *
-   * @default 33554432 (32 MiB), or less with a smaller memory budget
-   */
-  readonly linkBacklogBytes: number;
-  /**
-   * For internal use. The maximum number of messages per thread that injected network faults can hold or delay.
-   * Beyond this limit, the newest messages are dropped.
-   *
-   * @default 100000
-   */
-  readonly networkHeldCountMax: number;
-  /**
-   * For internal use. The maximum number of records in a node's in-memory write buffer, which is flushed to disk in
-   * key order. A larger buffer makes writes cheaper.
-   *
-   * @default 262144, or more with a larger memory budget
-   */
-  readonly bufferCountMax: number;
-  /**
    * The maximum size in bytes of a node's write buffer, including overwritten records. Each of a
    * node's two log files grows to the size of the buffer. The buffer stays smaller if the node holds
    * little data, has a small share of the memory budget, or is loading new keys in ascending order.
@@ -153,55 +89,6 @@ export interface Limits {
    * @default 4294967296 (4 GiB), or less with a smaller memory budget
    */
   readonly threadHeapBytesMax: number;
-  /**
-   * For internal use. The number of records in one step of an idle node's background writes. The scrub reads four times
-   * as many. While requests arrive, the steps are sized by time instead.
-   *
-   * @default 64
-   */
-  readonly maintainCountMax: number;
-  /**
-   * For internal use. The maximum number of hints (writes kept for an unreachable node) that one node stores. A node
-   * at this limit does not act as a fallback for additional keys.
-   *
-   * @default 1000000
-   */
-  readonly hintCountMax: number;
-  /**
-   * For internal use. The maximum total size in bytes of the hints that a node stores for each partition.
-   *
-   * @default 67108864 (64 MiB)
-   */
-  readonly hintBytesMax: number;
-  /**
-   * For internal use. The maximum number of writes that a node has in flight while it forwards them to nodes that
-   * missed them (hinted handoff).
-   *
-   * @default 64
-   */
-  readonly handoffCountMax: number;
-  /**
-   * For internal use. The maximum number of keys in one message when two replicas compare their data in the
-   * background (anti-entropy).
-   *
-   * @default 256
-   */
-  readonly syncCountMax: number;
-  /**
-   * For internal use. The maximum number of deleted keys that a node removes permanently in one round of tombstone
-   * garbage collection.
-   *
-   * @default 256
-   */
-  readonly collectCountMax: number;
-  /**
-   * For internal use. The number of obsolete entries that a record's version vector (the metadata that tracks which
-   * writes it has seen) can accumulate before they are removed. Each entry adds up to 16 bytes to
-   * the record and to its contexts.
-   *
-   * @default 32
-   */
-  readonly spentCountMax: number;
   /**
    * The maximum size in bytes of the unread changes that are buffered for one `map.watch()`
    * iterator. An iterator that falls further behind fails with RINGLET_WATCH_BEHIND.
@@ -226,6 +113,130 @@ export interface Limits {
    */
   readonly sharedBytesMax: number;
 }
+
+/** Limits that only tests and the simulator change. */
+export interface InternalLimits {
+  /**
+   * The maximum number of messages in each of a node's queues of incoming messages. The queue for
+   * internal control messages is exempt. Keep it well above the replication factor, or requests
+   * that need a response from every replica can never succeed.
+   *
+   * @default 10000
+   */
+  readonly mailboxCountMax: number;
+  /**
+   * The maximum total size in bytes of the values and records in each of a node's mailbox queues,
+   * except the control queue.
+   *
+   * @default 33554432 (32 MiB), or less with a smaller memory budget
+   */
+  readonly mailboxBytesMax: number;
+  /**
+   * The maximum number of control messages, such as health probes and gossip, that can be queued at
+   * a node. Each member adds room for four more, because all of them reply to a restarting node.
+   *
+   * @default 1000
+   */
+  readonly controlCountMax: number;
+  /**
+   * The maximum number of messages that the nodes of one thread process in one batch (a turn),
+   * although each node may always process 32. A higher value increases both throughput and latency.
+   *
+   * @default 512
+   */
+  readonly turnCountMax: number;
+  /**
+   * The maximum number of requests that one node coordinates concurrently. The node rejects further
+   * requests as overloaded.
+   *
+   * @default 10000
+   */
+  readonly coordinatorCountMax: number;
+  /**
+   * The flow control window between threads: the number of bytes that one thread can send to
+   * another before it must wait for an acknowledgment.
+   *
+   * @default 8388608 (8 MiB), or less with a smaller memory budget
+   */
+  readonly linkCreditBytes: number;
+  /**
+   * The maximum number of bytes that a thread queues while flow control stops it from sending to
+   * another thread. Further messages are rejected.
+   *
+   * @default 33554432 (32 MiB), or less with a smaller memory budget
+   */
+  readonly linkBacklogBytes: number;
+  /**
+   * The maximum number of messages per thread that injected network faults can hold or delay.
+   * Beyond this limit, the newest messages are dropped.
+   *
+   * @default 100000
+   */
+  readonly networkHeldCountMax: number;
+  /**
+   * The maximum number of records in a node's in-memory write buffer, which is flushed to disk in
+   * key order. A larger buffer makes writes cheaper.
+   *
+   * @default 262144, or more with a larger memory budget
+   */
+  readonly bufferCountMax: number;
+  /**
+   * The number of records in one step of an idle node's background writes. The scrub reads four times
+   * as many. While requests arrive, the steps are sized by time instead.
+   *
+   * @default 64
+   */
+  readonly maintainCountMax: number;
+  /**
+   * The maximum number of hints (writes kept for an unreachable node) that one node stores. A node
+   * at this limit does not act as a fallback for additional keys.
+   *
+   * @default 1000000
+   */
+  readonly hintCountMax: number;
+  /**
+   * The maximum total size in bytes of the hints that a node stores for each partition.
+   *
+   * @default 67108864 (64 MiB)
+   */
+  readonly hintBytesMax: number;
+  /**
+   * The maximum number of writes that a node has in flight while it forwards them to nodes that
+   * missed them (hinted handoff).
+   *
+   * @default 64
+   */
+  readonly handoffCountMax: number;
+  /**
+   * The maximum number of keys in one message when two replicas compare their data in the
+   * background (anti-entropy).
+   *
+   * @default 256
+   */
+  readonly syncCountMax: number;
+  /**
+   * The maximum number of deleted keys that a node removes permanently in one round of tombstone
+   * garbage collection.
+   *
+   * @default 256
+   */
+  readonly collectCountMax: number;
+  /**
+   * The number of obsolete entries that a record's version vector (the metadata that tracks which
+   * writes it has seen) can accumulate before they are removed. Each entry adds up to 16 bytes to
+   * the record and to its contexts.
+   *
+   * @default 32
+   */
+  readonly spentCountMax: number;
+}
+
+/**
+ * The source sees the internal limits as part of `Limits`. The package's types omit this declaration.
+ *
+ * @internal
+ */
+export interface Limits extends InternalLimits {}
 
 export const defaultLimits: Limits = Object.freeze({
   memoryBytesMax: 1280 * 1024 * 1024,

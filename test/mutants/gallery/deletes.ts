@@ -38,7 +38,7 @@ export const deleteMutants: readonly Mutant[] = [
   {
     id: 'collected-by-time',
     bug: 'a tombstone is garbage collected because of its age, although some replicas have not received it',
-    checkers: ['I2', 'I1', 'I5', 'assertion'],
+    checkers: ['I2', 'I1', 'I5'],
     changes: [
       {
         file: collector,

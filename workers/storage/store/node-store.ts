@@ -3,7 +3,7 @@
  * interface.
  */
 import type { Durability } from '../../../lib/core/config/durability.ts';
-import type { Limits } from '../../../lib/core/config/limits.ts';
+import type { InternalLimits, Limits } from '../../../lib/core/config/limits.ts';
 import type { MemoryPlan } from '../../../lib/core/config/memory-plan.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
 import type { MemoryImage } from '../../../lib/core/store/memory-store.ts';
@@ -40,7 +40,7 @@ export interface NodeStoreOptions {
   readonly clusterId: string;
   readonly nodeId: string;
   readonly durability: Durability;
-  readonly limits: Pick<Limits, 'bufferCountMax' | 'bufferBytesMax'>;
+  readonly limits: Pick<Limits & InternalLimits, 'bufferCountMax' | 'bufferBytesMax'>;
   /** The cluster-wide shares of the memory budget. @default the shares of the default budget */
   readonly memory?: MemoryPlan;
   /** Returns the current number of nodes that share that memory. @default 5 */

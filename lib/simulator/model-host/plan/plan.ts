@@ -8,7 +8,7 @@
 import { type Background, defaultBackground } from '../../../core/config/background.ts';
 import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../../core/config/cluster-options.ts';
-import type { Limits } from '../../../core/config/limits.ts';
+import type { InternalLimits, Limits } from '../../../core/config/limits.ts';
 import type { Replication } from '../../../core/config/replication.ts';
 
 /**
@@ -90,7 +90,7 @@ const plannedLimits = [
 export interface Plan
   extends Replication,
     Omit<Background, 'idleMs'>,
-    Pick<Limits, (typeof plannedLimits)[number]>,
+    Pick<Limits & InternalLimits, (typeof plannedLimits)[number]>,
     Pick<ClusterConfig, 'readRepairSample' | 'hedgeAfterMs' | 'steward'> {
   /** The seed for all random choices in the run. */
   readonly seed: number;

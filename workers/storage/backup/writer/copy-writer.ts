@@ -12,7 +12,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { TreeChecksums } from '../../../../actors/replica/partition-trees.ts';
-import { defaultLimits, type Limits } from '../../../../lib/core/config/limits.ts';
+import {
+  defaultLimits,
+  type InternalLimits,
+  type Limits,
+} from '../../../../lib/core/config/limits.ts';
 import { quote, RingletError } from '../../../../lib/core/errors.ts';
 import { copyChangingFile } from '../../../system/copy-file.ts';
 import { hostTime } from '../../../system/host-time.ts';
@@ -50,7 +54,10 @@ export interface CopyWriterOptions {
   /** Called several times per second. It may throw to abort the copy. */
   readonly check?: (() => void) | undefined;
   readonly onProgress?: ((progress: BackupProgress) => void) | undefined;
-  readonly limits?: Pick<Limits, 'bufferBytesMax' | 'memoryBytesMax' | 'spentCountMax'>;
+  readonly limits?: Pick<
+    Limits & InternalLimits,
+    'bufferBytesMax' | 'memoryBytesMax' | 'spentCountMax'
+  >;
 }
 
 export interface CopiedFile {
