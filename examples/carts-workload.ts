@@ -3,7 +3,8 @@
  * cart loses or invents an item. Each invoice is a cart, and each of its lines is one update. Several
  * clients update the same cart at once, so the resolver has to merge their siblings.
  *
- *     INVOICES=online-retail.csv.gz npx ringlet bench --workload examples/carts-workload.ts --records 50000 --at "0s chaos"
+ *     INVOICES=online-retail.csv.gz npx ringlet bench --records 50000 --at "0s chaos" \
+ *       --workload node_modules/ringlet/dist/examples/carts-workload.js
  *
  * The workload reads the first `--records` lines, and repeats them with new carts until the run ends.
  * The file is the "Online Retail" data set as CSV (D. Chen, UCI Machine Learning Repository, 2015,

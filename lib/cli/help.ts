@@ -27,7 +27,7 @@ Examples:
   ringlet backup --help       Show the options of one command
 
 Every option that takes a duration accepts forms such as 500ms, 90s, 1.5m and
-1h30m. The units are us, ms, s, m, h and d.
+1h30m. The units are us, ms, s, m, h, d and w.
 
 ${exitStatuses({ 0: 'success', 1: 'the command failed, or a check found a problem' })}`,
 } as const;

@@ -72,7 +72,11 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
     await using server = await openServers(given, cluster, output);
     await using _page = await openPage(given, cluster, output, server);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';
-    output.say(`${clusterLine(cluster.config)}; ${files} ${cluster.dataDir}`);
+    const isImplicitBucket = collection.kind === 'bucket' && given.bucket === undefined;
+    const choice = isImplicitBucket
+      ? `commands use the existing bucket "${collection.name}"; `
+      : '';
+    output.say(`${clusterLine(cluster.config)}; ${choice}${files} ${cluster.dataDir}`);
     if (isInteractive) {
       output.say(
         `Using the ${collection.kind} "${collection.name}". Try \`set tea green\`, then \`get tea\`.`,

@@ -2,6 +2,7 @@
  * Parses a point in time on the command line. A time of day needs its UTC offset, because backups are
  * named in UTC, whereas users read local clocks.
  */
+import path from 'node:path';
 import { InvalidArgumentError } from 'commander';
 import { readDate } from '../core/base/dates.ts';
 import { parseDurationMs } from './duration.ts';
@@ -13,8 +14,10 @@ const TIMESTAMP =
 /** @throws {InvalidArgumentError} unless the text stands for exactly one point in time */
 export function parsePointInTime(text: string, nowMs: number = Date.now()): Date {
   const duration = /^(.+) ago$/i.exec(text.trim())?.[1];
+  // A shell completes the name of a backup to its path.
+  const name = path.basename(text.trim());
   const time = new Date(
-    duration === undefined ? parseTimestamp(text.trim()) : nowMs - parseDurationMs(duration),
+    duration === undefined ? parseTimestamp(name) : nowMs - parseDurationMs(duration),
   );
   if (!Number.isNaN(time.getTime())) return time;
   throw new InvalidArgumentError(

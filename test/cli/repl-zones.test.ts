@@ -13,7 +13,7 @@ test.serial("the REPL's fault commands and `stats` accept zones and lists of nod
     cluster.nodeIds.filter((id) => cluster.node(id).isUp),
     ['c', 'e', 'f'],
   );
-  t.deepEqual(await run('freeze zone-2'), ['e paused', 'b is down']);
+  t.deepEqual(await run('freeze zone-2'), ['e frozen', 'b is down']);
   t.like(await resultOf('stats zone-2'), { b: null, e: { state: 'paused' } });
   t.like(await resultOf('stats e'), { state: 'paused' });
   await t.throwsAsync(run('freeze zone-1'), { code: 'RINGLET_NODE_STOPPED' });

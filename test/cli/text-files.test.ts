@@ -103,7 +103,7 @@ const noLines: [title: string, content: string | Uint8Array, message: RegExp, ar
     Buffer.from(line.replace('milk', 'café'), 'latin1'),
     /^ringlet: The first line is not valid UTF-8/,
   ],
-  ['UTF-16 text', utf16(line), /save it as UTF-8\. Pass a JSON Lines file/],
+  ['UTF-16 text', utf16(line), /file to UTF-8\. Pass a JSON Lines file/],
   ['an empty file', '\n', /nothing to import/],
   [
     'a file in which --skip-bad skips every line',
@@ -138,6 +138,6 @@ test.serial('start: rejects a line with invalid UTF-8', async (t) => {
   const input = Buffer.from('put a café\nget a\n', 'latin1');
   const bad = await runBriefly(['start', ...SMALL], { input });
   t.is(bad.status, 1);
-  t.regex(bad.stderr, /^Line 1 is not valid UTF-8 text\. .* save it as UTF-8\.\n$/);
+  t.regex(bad.stderr, /^Line 1 is not valid UTF-8 text\. .* file to UTF-8\.\n$/);
   t.regex(bad.stdout, /\n\(nothing\)\n$/);
 });

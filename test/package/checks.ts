@@ -29,7 +29,7 @@ export const typeCheck: PackageCheck = {
   // built-in declarations need no checking.
   check: async (run) => {
     const compiler = path.join(projectFolder, 'node_modules/typescript-native/bin/tsc');
-    const options = ['--strict', '--target', 'es2024', '--skipDefaultLibCheck', '--types', 'node'];
+    const options = ['--strict', '--target', 'es2022', '--skipDefaultLibCheck', '--types', 'node'];
     const sources = [
       'module.mts',
       'commonjs.cts',

@@ -114,8 +114,8 @@ export function faultCommands(target: ReplTarget): ReplCommands {
       'undo `block`; partitions and other link faults remain',
       (_, from, to) => done(`Any blocks from ${from} to ${to} are removed.`, 'unblocked'),
     ),
-    command('freeze', 'NODES', 'suspend nodes, as in a long GC pause', wereUnlessDown('paused')),
-    command('thaw', 'NODES', 'let frozen nodes continue', wereUnlessDown('resumed')),
+    command('freeze', 'NODES', 'suspend nodes, as in a long GC pause', wereUnlessDown('frozen')),
+    command('thaw', 'NODES', 'let frozen nodes continue', wereUnlessDown('thawed')),
   ]);
 }
 

@@ -21,6 +21,11 @@ const NOTHING_CHANGED = 'No ring change is in progress, and this session has not
 
 type Outcome = 'paused' | 'resumed' | 'canceled';
 
+function missingPartition(name: string, nodeCommand: string): InputError {
+  const { message } = usageError(name, '[NODE PARTITION]');
+  return new InputError(`${message}. To ${name} the node itself, use \`${nodeCommand}\`.`);
+}
+
 /** The maximum number of transfers that `transfers` lists. The rest are only counted. */
 const TRANSFER_COUNT_MAX = 16;
 
@@ -92,7 +97,7 @@ export function changeCommands(
         'pause the ring change; `pause b 7` pauses only the transfer of ring partition 7 (a slice of the data) to node b',
       async run(id, partition) {
         if (id === undefined) return controlLast('paused', (change) => change.pause());
-        if (partition === undefined) throw usageError('pause', '[NODE PARTITION]');
+        if (partition === undefined) throw missingPartition('pause', `freeze ${id}`);
         return control(id, partition, 'paused', (t) => t.pause());
       },
     },
@@ -101,7 +106,7 @@ export function changeCommands(
       about: 'resume the ring change, or one transfer',
       async run(id, partition) {
         if (id === undefined) return controlLast('resumed', (change) => change.resume());
-        if (partition === undefined) throw usageError('resume', '[NODE PARTITION]');
+        if (partition === undefined) throw missingPartition('resume', `thaw ${id}`);
         return control(id, partition, 'resumed', (t) => t.resume());
       },
     },

@@ -116,7 +116,7 @@ export function textOf(line: Buffer): string {
 export function textProblemOf(line: Buffer): string | null {
   // UTF-16 without a byte order mark is valid UTF-8, but has NUL bytes.
   if (isUtf8(line) && !line.includes(0)) return null;
-  return 'is not valid UTF-8 text. Decompress the file if necessary, and save it as UTF-8';
+  return 'is not valid UTF-8 text. A compressed file must use gzip, and have a name that ends in .gz. Convert any other file to UTF-8';
 }
 
 async function openFile(file: string, what: string): Promise<FileHandle> {

@@ -280,7 +280,7 @@ test.serial(
     fs.writeFileSync(path.join(target, 'file'), '');
     await t.throwsAsync(host.backUp(target, {}), {
       code: 'RINGLET_DATADIR',
-      message: `The backup target ${JSON.stringify(target)} is not empty. Choose a directory that is empty or does not exist yet.`,
+      message: `The backup target ${JSON.stringify(target)} is not empty. Choose a directory that is empty or does not exist yet. To restore a backup, use \`ringlet restore\`.`,
     });
     t.deepEqual(fs.readdirSync(target), ['file']);
   },

@@ -16,7 +16,10 @@ test('ISO 8601 times with an offset, names of backups and durations are accepted
     '1h30m ago',
   ])
     t.is(parsePointInTime(text, nowMs).toISOString(), '2026-03-01T09:30:00.000Z', text);
-  t.is(parsePointInTime('2026-03-01T09-30-00.25Z').toISOString(), '2026-03-01T09:30:00.250Z');
+  t.is(
+    parsePointInTime('backups/2026-03-01T09-30-00.25Z/').toISOString(),
+    '2026-03-01T09:30:00.250Z',
+  );
 });
 
 test('other times are rejected with the accepted forms', (t) => {

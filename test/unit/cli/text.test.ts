@@ -71,10 +71,10 @@ test('the text reader flags only the invalid lines', async (t) => {
 
 const others: Readonly<Record<string, readonly [content: Uint8Array, message: RegExp]>> = {
   'Latin-1': [Buffer.from('a\ncafé', 'latin1'), /^Line 2 of .* is not valid UTF-8/],
-  'UTF-16': [Buffer.from('\ufeffa\n', 'utf16le'), /^Line 1 .* save it as UTF-8/],
-  'UTF-16 without a byte order mark': [Buffer.from('a\n', 'utf16le'), /save it as UTF-8/],
-  'gzip under another name': [gzipSync('a\n'), /Decompress the file/],
-  zstd: [zstdCompressSync('a\n'), /Decompress the file/],
+  'UTF-16': [Buffer.from('\ufeffa\n', 'utf16le'), /^Line 1 .* file to UTF-8/],
+  'UTF-16 without a byte order mark': [Buffer.from('a\n', 'utf16le'), /file to UTF-8/],
+  'gzip under another name': [gzipSync('a\n'), /a name that ends in \.gz/],
+  zstd: [zstdCompressSync('a\n'), /must use gzip/],
 };
 
 for (const [title, [content, message]] of Object.entries(others)) {

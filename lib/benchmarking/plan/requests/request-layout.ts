@@ -41,9 +41,10 @@ const HEADERS = {
   time: TIME_HEADER,
   operation: /^(?:operation|op|command|cmd|method)$/,
   key: /^key$/,
-  size: /^(?:(?:value|object)?size(?:b|(?:in)?bytes)?|bytes)$/,
+  size: /^(?:(?:value|object)?size(?:(?:in)?(?:[kmg]i?)?b|(?:in)?(?:kilo|mega)?bytes)?|bytes)$/,
 };
-const OTHER_UNIT = /(?<![a-z])(?:[kmg]i?b|(?:kilo|mega)bytes|min(?:utes)?|hours|days)(?![a-z])/i;
+const OTHER_UNIT =
+  /(?:(?<![a-z])|size(?:in)?)(?:[kmg]i?b|(?:kilo|mega)bytes|min(?:utes)?|hours|days)(?![a-z])/i;
 const COLUMNS = Object.keys(HEADERS) as Column[];
 const REQUIRED = ['time', 'operation', 'key'] as const;
 const TWITTER = { time: '1', operation: '6', key: '2', size: '4' };

@@ -12,7 +12,8 @@ const REPORT_COUNT = 1000;
 
 export class BackfillReporter {
   /** Resolves when the backfill has found an item. */
-  readonly firstItem: PromiseWithResolvers<void> = Promise.withResolvers();
+  readonly firstItem: { readonly promise: Promise<void>; resolve(): void } =
+    Promise.withResolvers<void>();
   private readonly host: Pick<HostTime, 'warn'>;
   private readonly listeners = new Map<BackfillListener, BackfillListener>();
   completedCount = 0;

@@ -94,7 +94,8 @@ export class CopyWriter {
     this.nodeIds = new Set(cluster.members.map(({ id }) => id));
     if (listWithoutSystemEntries(this.path).length > 0) {
       throw new RingletError('RINGLET_DATADIR', `The backup target ${quote(name)} is not empty`, {
-        advice: 'Choose a directory that is empty or does not exist yet.',
+        advice:
+          'Choose a directory that is empty or does not exist yet. To restore a backup, use `ringlet restore`.',
       });
     }
     attempt(name, () => {
