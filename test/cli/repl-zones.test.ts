@@ -62,7 +62,7 @@ test.serial(
         'isolate %',
         'link % b loss=1',
         'link b % loss=1',
-        'pause %',
+        'pause % 7',
         'cancel % 7',
       ],
       ...['leave %', 'remove %', 'replace % g,h', 'weight % 2', 'rack % x', 'assert down %'],

@@ -288,7 +288,7 @@ const faults: readonly (readonly [
   [`9,z,1,0,9,"get\nx",0\n${TWITTER}`, /Line 1 .*"9,z,1,0,9,.*looks like a request/],
   [`n/a,z,1,0,9,get,0\n${TWITTER}`, /Line 1 .* the time "n\/a"/],
   [CLEAN.replace('size', 'size_kb'), /"size_kb" has an unsupported unit/, 'size=4'],
-  [CLEAN.replace('size', 'size_kb'), /"size_kb" has an unsupported unit/],
+  [CLEAN.replace('size', 'size_mb'), /"size_mb" has an unsupported unit/],
   [CLEAN.replace('size', 'valueSizeKiB'), /"valueSizeKiB" has an unsupported unit/],
   [timed(['1'], 'Time (min)'), /"Time \(min\)" has an unsupported unit/, 'time=1'],
   [CLEAN + CLEAN, /Line 6 .* the header is repeated/],

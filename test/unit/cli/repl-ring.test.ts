@@ -215,7 +215,12 @@ test('REPL: `pause`, `resume` and `cancel` without arguments apply to the latest
   t.deepEqual(await run('cancel'), ['ring change canceled']);
   t.deepEqual(log, ['commit', 'pause', 'resume', 'cancel']);
   for (const name of ['pause', 'resume', 'cancel']) {
-    const message = `Invalid arguments. Usage: ${name} [NODE PARTITION]`;
+    const advice =
+      {
+        pause: '. To pause the node itself, use `freeze a`.',
+        resume: '. To resume the node itself, use `thaw a`.',
+      }[name] ?? '';
+    const message = `Invalid arguments. Usage: ${name} [NODE PARTITION]${advice}`;
     await t.throwsAsync(run(`${name} a`), { message });
   }
 });
