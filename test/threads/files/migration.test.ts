@@ -10,9 +10,12 @@ import { type SourceOptions, useOrCopy } from '../../../lib/terminal/use-or-copy
 import { withCluster } from '../../../lib/terminal/with-cluster.ts';
 import { BackupCopy } from '../../../workers/storage/backup/follow/backup-copy.ts';
 import { writeManifest } from '../../../workers/storage/backup/follow/copy-manifest.ts';
+import { migrationStateOf } from '../../../workers/storage/directory/pending-migrations.ts';
 import { inspectNode, surveyDirectory } from '../../../workers/storage/inspect/inspect.ts';
+import { migrateStore } from '../../../workers/storage/store/legacy/migration.ts';
 import { finalizeCopy } from '../../../workers/storage/store/store-backup.ts';
 import { hasOlderFormat } from '../../../workers/storage/store/store-file.ts';
+import { runBlocking } from '../../../workers/storage/wal/disk-steps.ts';
 import { tableSuffixes } from '../../../workers/storage/wal/file-names.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import {
@@ -23,6 +26,7 @@ import {
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/small-disk.ts';
+import { storeOptions } from '../../helpers/store/store-fixture.ts';
 
 const { signal } = new AbortController();
 const patient = { threads: 0, requestTimeoutMs: 60_000 };
@@ -100,6 +104,48 @@ test.serial('store migration: a file with user-defined tables is kept and report
   const kept = new Database(path.join(dataDir, 'b.db.before-migration'));
   t.deepEqual(kept.prepare('SELECT a FROM chunk').all(), [{ a: 7 }]);
   kept.close();
+});
+
+/** Returns a directory in which the store of node b has a user-defined table of this size. */
+function unpackWithUserTable(t: ExecutionContext, bytes: number): string {
+  const dataDir = unpackCluster(quickFolder(t), 6);
+  new Database(path.join(dataDir, 'b.db'))
+    .exec(`CREATE TABLE mine AS SELECT randomblob(${bytes})`)
+    .close();
+  return dataDir;
+}
+
+test.serial('store migration: the copy of an old file pauses, and shows its progress', (t) => {
+  const dataDir = unpackWithUserTable(t, 4e6);
+  const { clusterId } = JSON.parse(fs.readFileSync(path.join(dataDir, 'cluster.json'), 'utf8'));
+  const file = path.join(dataDir, 'b.db');
+  const kept = `${file}.before-migration`;
+  const sizes = new Set<number>();
+  const migration = migrateStore(storeOptions(file, { clusterId, nodeId: 'b' }));
+  let original = Buffer.alloc(0);
+  runBlocking(migration, () => {
+    if (!fs.existsSync(kept) || !hasOlderFormat(file)) return;
+    sizes.add(fs.statSync(kept).size);
+    original = fs.readFileSync(file);
+    const state = migrationStateOf(dataDir);
+    fs.utimesSync(kept, 0, fs.statSync(kept).mtimeMs / 1000 + 1);
+    t.not(migrationStateOf(dataDir), state);
+  });
+  t.true(sizes.size > 4);
+  t.true(original.equals(fs.readFileSync(kept)));
+});
+
+test.serial('store migration: the space of an interrupted copy counts as free', async (t) => {
+  const dataDir = unpackWithUserTable(t, 1);
+  const kept = path.join(dataDir, 'b.db.before-migration');
+  fs.copyFileSync(path.join(dataDir, 'b.db'), kept);
+  reportFreeSpace(
+    t,
+    dataDir,
+    () => ONE_STORE_BYTES - (fs.statSync(kept, { throwIfNoEntry: false })?.size ?? 0),
+  );
+  await openAndClose({ dataDir });
+  t.deepEqual(olderStoresIn(dataDir), []);
 });
 
 test.serial('store migration: a progress listener that throws does not stop it', async (t) => {

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { hasOlderFormat } from '../store/store-file.ts';
-import { unfinishedSuffix } from '../wal/file-names.ts';
+import { beforeMigrationSuffix, unfinishedSuffix } from '../wal/file-names.ts';
 import { CLUSTER_FORMAT_VERSION } from './cluster-file.ts';
 import { searchCluster } from './cluster-search.ts';
 import { storeFilesIn } from './directory-names.ts';
@@ -33,9 +33,8 @@ export function isOfEarlierRelease(directory: string): boolean {
 export function migrationStateOf(directory: string): string {
   return findStores(directory)
     .filter(({ file }) => hasOlderFormat(file))
-    .map(
-      ({ file }) => fs.statSync(file + unfinishedSuffix, { throwIfNoEntry: false })?.mtimeMs ?? 0,
-    )
+    .flatMap(({ file }) => [file + unfinishedSuffix, file + beforeMigrationSuffix])
+    .map((file) => fs.statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0)
     .join();
 }
 

@@ -13,7 +13,7 @@ import { performance, setImmediate, setTimeout } from '../../system/host-time.ts
 import { ioThreads } from '../../system/io-threads.ts';
 import { probePool } from '../../system/lag-meter.ts';
 import { ifExists } from '../../system/lost-files.ts';
-import { isUnsupportedSync } from '../../system/sync-files.ts';
+import { createPrivateFile, isUnsupportedSync } from '../../system/sync-files.ts';
 import { threadPool } from '../../system/thread-pool.ts';
 import type { Disk } from './disk.ts';
 import { FileSyncer } from './file-syncer.ts';
@@ -29,6 +29,9 @@ const SLEEP_SLICE_MS = 100;
 
 /** The number of bytes that one step reads. */
 const STEP_BYTES_MAX = 1024 * 1024;
+
+/** A copy is fsynced whenever it has grown by this much, which keeps each fsync short. */
+const UNSYNCED_BYTES_MAX = 32 * STEP_BYTES_MAX;
 
 /** An operation that waits for the disk. A driver calls one of its two methods. */
 export interface DiskOperation {
@@ -202,6 +205,27 @@ export function* readSteps(
     if (end === start) break;
   }
   return end;
+}
+
+/** Copies a file to a new one, and fsyncs that. A copy that fails is removed. */
+export function* copyFileSteps(source: string, target: string): DiskSteps {
+  const descriptor = fs.openSync(source, 'r');
+  const buffer = Buffer.allocUnsafe(STEP_BYTES_MAX);
+  try {
+    createPrivateFile(target);
+    for (let position = 0, isAtEnd = false; !isAtEnd; ) {
+      const count = yield* readSteps(descriptor, buffer, position);
+      fs.appendFileSync(target, buffer.subarray(0, count));
+      position += count;
+      isAtEnd = count < buffer.length;
+      if (isAtEnd || position % UNSYNCED_BYTES_MAX === 0) yield* syncFileSteps(target);
+    }
+  } catch (error) {
+    fs.rmSync(target, { force: true });
+    throw error;
+  } finally {
+    fs.closeSync(descriptor);
+  }
 }
 
 /** Each attempt has its own buffer and an explicit position, so an abandoned one changes nothing. */

@@ -16,7 +16,7 @@ import type Database from 'better-sqlite3';
 import { quote, RingletError } from '../../../../lib/core/errors.ts';
 import { ObjectBuffer } from '../../../../lib/core/store/object-buffer.ts';
 import { syncDirectory } from '../../../system/sync-files.ts';
-import { type DiskSteps, syncDirectorySteps, syncFileSteps } from '../../wal/disk-steps.ts';
+import { copyFileSteps, type DiskSteps, syncDirectorySteps } from '../../wal/disk-steps.ts';
 import { beforeMigrationSuffix, blocksSuffix, temporarySuffixes } from '../../wal/file-names.ts';
 import { EpochFilter, hasLegacyWal, readWal, replay } from '../../wal/wal-replay.ts';
 import { WriteAheadLog } from '../../wal/write-ahead-log.ts';
@@ -87,6 +87,8 @@ function* replaceFile(
   const reader = hasManifest ? new PartitionedReader(database) : new LegacyReader(database);
   const { totalBytes } = reader;
   const keptPath = hasUserTables(database) ? storePath + beforeMigrationSuffix : undefined;
+  // An interrupted attempt may have left a copy, whose space this one needs.
+  if (keptPath !== undefined) fs.rmSync(keptPath, { force: true });
   const neededBytes =
     keptPath === undefined ? totalBytes : totalBytes + fs.statSync(storePath).size;
   const problem = `Cannot migrate ${quote(storePath)} to the current store format: the migration`;
@@ -106,11 +108,8 @@ function* replaceFile(
     yield* copyRecords(options, reader, target);
     yield* target.write(log.changes);
     database.close();
-    if (keptPath !== undefined) {
-      // Renaming the file instead would leave no store after a crash.
-      fs.copyFileSync(storePath, keptPath, fs.constants.COPYFILE_FICLONE);
-      yield* syncFileSteps(keptPath);
-    }
+    // Renaming the file instead would leave no store after a crash.
+    if (keptPath !== undefined) yield* copyFileSteps(storePath, keptPath);
     // If a power loss brought back the old file's WAL, SQLite would apply it to the new file.
     fs.rmSync(`${storePath}-wal`, { force: true });
     yield* syncDirectorySteps(path.dirname(storePath));
