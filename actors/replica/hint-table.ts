@@ -95,6 +95,8 @@ export class HintTable {
   private readonly byPartition = new Map<PartitionId, PartitionHints>();
   private readonly dropped = new Set<PartitionId>();
   private readonly countsByTarget = new Map<ActorAddress, number>();
+  /** The hints that were corrupt at the start. A later read may succeed, and reveal their targets. */
+  private readonly uncounted = new Set<`${PartitionId},${RecordKey}`>();
   /** The number of hints in the table. */
   count = 0;
   readonly counters: HintCounters = { hintRefusedCount: 0, hintDroppedCount: 0 };
@@ -109,7 +111,8 @@ export class HintTable {
     for (; partition !== null; partition = this.hints.nextPartition(partition)) {
       for (const { key, record } of this.stored(partition)) {
         this.account(partition, key, record);
-        if (record !== CORRUPT) this.countTargets(decodeHint(record).targets, 1);
+        if (record === CORRUPT) this.uncounted.add(`${partition},${key}`);
+        else this.countTargets(decodeHint(record).targets, 1);
       }
     }
   }
@@ -216,7 +219,7 @@ export class HintTable {
       before !== null || this.count <= this.options.limits.hintCountMax,
       'a new hint fits within the limit of the table',
     );
-    if (!isTarget) this.countTargets([target], 1);
+    this.recount(partition, key, targets, wanted);
     // The corrupt hint may have had other targets, which are now unknown.
     if (before === CORRUPT) this.markDropped(partition);
     return 'stored';
@@ -270,8 +273,7 @@ export class HintTable {
     if (targets.length === 0) {
       this.remove(partition, key, hint);
     } else if (this.write(partition, key, encodeHint(hint.record, targets))) {
-      this.countTargets(hint.targets, -1);
-      this.countTargets(targets, 1);
+      this.recount(partition, key, hint.targets, targets);
     }
   }
 
@@ -285,6 +287,7 @@ export class HintTable {
     context.probe.sometimes('handoff: a hint is dropped', true);
     if (!this.options.floor.retireIncarnation() || !this.hints.remove(partition, key)) return false;
     this.options.pending.onChange(key);
+    this.recount(partition, key, [], []);
     this.account(partition, key, null);
     this.markDropped(partition);
     return true;
@@ -329,7 +332,7 @@ export class HintTable {
     if (!this.options.floor.raise(partition, decodeVersionSet(record))) return false;
     if (!this.hints.remove(partition, key)) return false;
     this.options.pending.onChange(key);
-    this.countTargets(targets, -1);
+    this.recount(partition, key, targets, []);
     this.account(partition, key, null);
     return true;
   }
@@ -339,6 +342,18 @@ export class HintTable {
     this.options.pending.onChange(key);
     this.account(partition, key, stored);
     return true;
+  }
+
+  /** Updates the counts by target after a hint has been written or removed. */
+  private recount(
+    partition: PartitionId,
+    key: RecordKey,
+    before: readonly ActorAddress[],
+    after: readonly ActorAddress[],
+  ): void {
+    const wasCounted = this.uncounted.size === 0 || !this.uncounted.delete(`${partition},${key}`);
+    if (wasCounted) this.countTargets(before, -1);
+    this.countTargets(after, 1);
   }
 
   private countTargets(targets: readonly ActorAddress[], change: 1 | -1): void {

@@ -311,3 +311,19 @@ test('the count and size of 600 hints are restored after a restart', (t) => {
   t.is(machine.parts.hints.nextPartition(null), P);
   t.is(machine.parts.hints.nextPartition(P), null);
 });
+
+test('a hint that was corrupt only at the start does not lower the counts of other hints', (t) => {
+  const machine = new ReplicaMachine();
+  machine.turn(({ hints }) => {
+    for (const key of [k, l, m]) hints.put(P, key, recordOf(1), a);
+  });
+  machine.damage('hints', P, k);
+  machine.damage('hints', P, l);
+  machine.restart();
+  machine.damaged.clear();
+  machine.turn(({ hints }) => {
+    hints.put(P, l, recordOf(1), b);
+    for (const key of [k, l]) hints.acknowledge(machine.context, P, key, recordOf(1), a);
+  });
+  checkCounts(t, machine);
+});
