@@ -15,6 +15,12 @@ const IMMEDIATE_COUNT = 5;
 /** The backoff between restarts of a node whose disk keeps failing. */
 const RESTART_BACKOFF: Backoff = { firstMs: 100, maxMs: 30_000 };
 
+/**
+ * The backoff after a migration has filled its disk. The reported free space was sufficient, as it is
+ * under a quota, so each retry may again take the space that the other nodes need.
+ */
+export const MIGRATION_BACKOFF_MS: number = RESTART_BACKOFF.maxMs;
+
 /** A node's backoff is reset after this long without a disk error. */
 const RESET_MS = 3 * RESTART_BACKOFF.maxMs;
 

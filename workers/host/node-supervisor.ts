@@ -17,7 +17,7 @@ import { runDetached } from '../../lib/core/base/async-context.ts';
 import { memoize } from '../../lib/core/base/memoize.ts';
 import { clusterQuorums, currentQuorums } from '../../lib/core/config/replication.ts';
 import { decodeError } from '../../lib/core/error-serialization.ts';
-import { adviceOf, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
+import { adviceOf, isRingletError, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import {
@@ -39,7 +39,7 @@ import type {
   StoreSettings,
   ThreadNotice,
 } from '../transport/thread-messages.ts';
-import { DiskRetries } from './disk-retries.ts';
+import { DiskRetries, MIGRATION_BACKOFF_MS } from './disk-retries.ts';
 import { isDiskError, isStoreLoss, type StartedNode } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
 import type { StoreMigrations } from './store-migrations.ts';
@@ -119,15 +119,14 @@ export class NodeSupervisor {
    * @param peers Whether other nodes have the data that the store may have lost.
    */
   async start(address: ActorAddress, peers: Peers): Promise<StartedNode> {
-    const { config, nodes, directory, migrations } = this.options;
+    const { nodes, directory, migrations } = this.options;
     const node = nodes.get(address);
     if (!this.mayStart(node)) throw directory.directories.errorOf(node.id);
     const life = ++node.life;
     node.state = 'down';
     node.isAtRest = false;
     node.startingLife = life;
-    const isMigration =
-      config.durability !== 'memory' && hasOlderFormat(directory.filesOf(node.id).storePath);
+    const isMigration = this.needsMigration(node);
     const run = () => this.startLife(address, node, life, peers, isMigration);
     const started = isMigration ? migrations.enqueue(run) : run();
     this.starts.add(started);
@@ -266,6 +265,11 @@ export class NodeSupervisor {
     return isExcluded
       ? directories.isUsable(id) && directories.isHealthy(id)
       : directories.isUsable(id);
+  }
+
+  private needsMigration({ id }: HostedNode): boolean {
+    const { config, directory } = this.options;
+    return config.durability !== 'memory' && hasOlderFormat(directory.filesOf(id).storePath);
   }
 
   private taskOf(address: ActorAddress, { id }: HostedNode): NodeTask {
@@ -488,7 +492,11 @@ export class NodeSupervisor {
     // Repeated failures with the same reason are reported only once.
     this.options.onStatus(address, 'down', node.startProblem === reason ? null : reason);
     node.startProblem = reason;
-    if (willRetry) this.retryAfterDiskError(address);
+    if (!willRetry) return;
+    // The error has a cause if a write has failed, and none if the check for free space has.
+    const hasFilledDisk = isRingletError(error, 'RINGLET_DISK_FULL') && error.cause !== undefined;
+    const isCostly = hasFilledDisk && this.needsMigration(node);
+    this.retryAfterDiskError(address, isCostly ? MIGRATION_BACKOFF_MS : undefined);
   }
 
   /** Restarts a node after a backoff that grows while its disk keeps failing. */

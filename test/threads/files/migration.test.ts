@@ -1,6 +1,7 @@
 /** Clusters, commands and continuous backups on data directories in store formats 5 and 6. */
 import fs from 'node:fs';
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { codeOf } from '../../../lib/core/errors.ts';
@@ -206,6 +207,26 @@ test.serial(
     t.deepEqual(await findProblems(cluster), []);
     await using restored = await Cluster.open({ ...patient, dataDir: backup.path });
     t.deepEqual(await findProblems(restored), []);
+  },
+);
+
+test.serial(
+  'store migration: an attempt that has exceeded a quota is not repeated at once',
+  async (t) => {
+    const dataDir = unpackCluster(quickFolder(t), 6);
+    const { openSync } = fs;
+    let attemptCount = 0;
+    const openWithQuota: typeof openSync = (file, flags, mode) => {
+      if (!String(file).endsWith('c.db.new')) return openSync(file, flags, mode);
+      attemptCount++;
+      throw Object.assign(new Error('disk quota exceeded'), { code: 'EDQUOT' });
+    };
+    Object.assign(fs, { openSync: openWithQuota });
+    t.teardown(() => void Object.assign(fs, { openSync }));
+    await using cluster = await Cluster.open({ ...patient, dataDir });
+    t.regex(JSON.stringify(cluster.events.recent), /keep retrying.*c\.db.* needs about \d+ MiB/);
+    await sleep(500);
+    t.is(attemptCount, 1);
   },
 );
 
