@@ -61,6 +61,13 @@ test.serial('the headline of a timeline mentions unchecked writes last', async (
   t.regex(fs.readFileSync(out, 'utf8'), headline);
 });
 
+test.serial('the headline of a timeline leaves lost writes to verify functions', async (t) => {
+  const out = path.join(temporaryFolder(t), 'report.html');
+  const text = moduleOf('verify() {}');
+  await simulate(...compare(t, { 'a.mts': text, 'b.mts': text }), '--at', '1s heal', '--out', out);
+  t.regex(fs.readFileSync(out, 'utf8'), /<h1>No operations failed and the p99 [^;<]*</);
+});
+
 test.serial('modules share neither a cluster nor the files that they import', async (t) => {
   const text = `import { names } from './state.mjs';
     import common from './state.cjs';

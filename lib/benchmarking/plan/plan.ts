@@ -33,6 +33,7 @@ export interface ModuleOutline {
   readonly shares: ReadonlyMap<string, number>;
   /** The names of its instances. A module without `start` has none. */
   readonly instances: readonly string[];
+  readonly hasVerify: boolean;
 }
 
 /** Imports the workload modules of a benchmark, and returns them by their files. */

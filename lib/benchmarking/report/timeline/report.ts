@@ -69,8 +69,7 @@ export function outcomesOfSide(
     ? [['SLO', `${verdictOf(step)} (${describeSlo(plan.objectives!)})`]]
     : [];
   const outcomes = outcomesOf(results);
-  if (plan.module !== null)
-    outcomes.at(-1)![1] = "left to the module's verify function, if it has one";
+  if (plan.module?.hasVerify) outcomes.at(-1)![1] = "left to the module's verify function";
   return [...outcomes, ...slo];
 }
 
@@ -153,11 +152,12 @@ function headlineOf(sides: readonly TimelineSide[]): string {
       `the p99 latency peaked at ${formatMs(peakOf(slowest))} ms${subjectOf([slowest])}`,
     );
   }
+  const isVerified = sides.every((side) => side.plan.module?.hasVerify);
   const hasLoadResult = sides.some(({ run }) => run.fellBehind !== null);
   return [
     formatList(clauses).replace(/^no /, 'No '),
     ...(hasLoadResult ? [describeLoad(sides).replace(/^The/, 'the')] : []),
-    ...(losses === null ? ['lost writes were not checked'] : []),
+    ...(losses === null && !isVerified ? ['lost writes were not checked'] : []),
   ].join('; ');
 }
 

@@ -62,6 +62,7 @@ async function load(
     name,
     source,
     instances: definition.instances,
+    hasVerify: definition.hooks.verify !== undefined,
     shares: new Map(definition.operations.map((operation) => [operation.name, operation.weight])),
     start: (cluster, options) => startWorkload(definition, supervisor, cluster, options),
   };
