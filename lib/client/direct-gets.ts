@@ -1,7 +1,7 @@
 /**
  * Direct gets, in which the client compares the replicas of a key itself. One replica node supplies
  * the record, and the others of the quorum supply its digest. The client looks for them in the nodes'
- * shared-memory caches (`direct-reads.ts`). The batched gets of one event loop iteration that miss
+ * shared-memory caches (`shared-cache-reads.ts`). The batched gets of one event loop iteration that miss
  * those caches share one request for each node.
  *
  * Invariant: a direct get succeeds only if the record has all of those digests, or if the key is absent
@@ -11,7 +11,6 @@ import type { ActorAddress, PartitionId, RecordKey } from '../core/base/address.
 import type { RingletError } from '../core/errors.ts';
 import type { WantedKey } from '../core/protocol/messages.ts';
 import { agreedRecord, RowCursor } from '../core/scan/read-rows.ts';
-import type { DirectReads } from './direct-reads.ts';
 import {
   type DirectReadOptions,
   isOver,
@@ -22,6 +21,7 @@ import {
 } from './read-exchanges.ts';
 import { pathOf, type ReadPlan, sharePlan } from './read-plans.ts';
 import { GetRequest, type GetResult, NOT_SENT, type RequestSettings } from './request.ts';
+import type { SharedCacheReads } from './shared-cache-reads.ts';
 
 /**
  * The client yields to the event loop after this many reads from the shared-memory cache, which
@@ -54,7 +54,7 @@ export class DirectGets {
   /** The number of keys that wait for replies. */
   pendingCount = 0;
   /** The reader of the nodes' caches, or `null` if the client shares no memory with the nodes. */
-  caches: DirectReads | null = null;
+  caches: SharedCacheReads | null = null;
   /** The number of cached reads in this iteration of the event loop. */
   private cachedCount = 0;
 
@@ -103,7 +103,7 @@ export class DirectGets {
     key: RecordKey,
     settings: RequestSettings,
     agreeing: ActorAddress[] | undefined,
-  ): ReturnType<DirectReads['read']> {
+  ): ReturnType<SharedCacheReads['read']> {
     const { nodes, requests, shortcuts } = this.options;
     const replicas = shortcuts.replicasOf(partition, settings);
     if (replicas === null) return null;

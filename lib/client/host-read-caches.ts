@@ -1,6 +1,6 @@
 /**
  * The host's handle on the shared-memory read caches. Nodes publish recently read records in them,
- * and clients read those without a message. See `lib/client/direct-reads.ts`.
+ * and clients read those without a message. See `lib/client/shared-cache-reads.ts`.
  */
 import type { ActorAddress } from '../core/base/address.ts';
 import {
@@ -10,7 +10,7 @@ import {
   readCacheUsedBytes,
 } from '../core/runtime/read-cache.ts';
 import { createReadGate, type LinkState, ReadGate } from '../core/runtime/read-gate.ts';
-import type { SharedMemory } from './direct-reads.ts';
+import type { SharedMemory } from './shared-cache-reads.ts';
 
 /** The total size of the read cache, and the initial nodes and threads that share it. */
 interface ReadCacheSize {

@@ -9,9 +9,9 @@
  *    write. A node that the application wipes or removes is exempt, but causes a warning.
  */
 import { existsSync } from 'node:fs';
-import type { SharedMemory } from '../../lib/client/direct-reads.ts';
 import { shareOf } from '../../lib/client/host-read-caches.ts';
 import type { NodeStatus } from '../../lib/client/node-health.ts';
+import type { SharedMemory } from '../../lib/client/shared-cache-reads.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { runDetached } from '../../lib/core/base/async-context.ts';
 import { memoize } from '../../lib/core/base/memoize.ts';

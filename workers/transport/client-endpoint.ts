@@ -6,7 +6,7 @@
  */
 
 import { Client, type ClientLink } from '../../lib/client/client.ts';
-import { DirectReads } from '../../lib/client/direct-reads.ts';
+import { SharedCacheReads } from '../../lib/client/shared-cache-reads.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
@@ -32,7 +32,7 @@ export class ClientEndpoint implements ClientLink {
   readonly latencies = new RequestLatencies();
   readonly cursorCipher: CursorKey | undefined;
   private readonly config: ClusterConfig;
-  private direct: DirectReads | null;
+  private direct: SharedCacheReads | null;
   private threads: number[];
   private readonly ports = new Map<number, FramePort>();
   /**
@@ -86,7 +86,7 @@ export class ClientEndpoint implements ClientLink {
     this.cursorCipher = cursorKey === null ? undefined : new CursorKey(cursorKey);
     this.config = config;
     this.threads = threadOf;
-    this.direct = memory && new DirectReads(memory);
+    this.direct = memory && new SharedCacheReads(memory);
     this.client = new Client({
       address,
       link: this,
@@ -112,7 +112,7 @@ export class ClientEndpoint implements ClientLink {
     this.cursorCipher?.use(cursorKey);
     this.noticed.clear();
     this.threads = threadOf;
-    this.direct = memory && new DirectReads(memory);
+    this.direct = memory && new SharedCacheReads(memory);
     this.client.moveTo(address, this.direct);
     this.client.updateRing(ring);
   }

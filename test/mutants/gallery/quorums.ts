@@ -21,8 +21,8 @@ const readRepair = 'actors/request/reads/read-repair.ts';
 const quorum = 'lib/core/protocol/quorum.ts';
 const ownRecords = 'actors/replica/own-records.ts';
 const readCache = 'lib/core/runtime/read-cache.ts';
-const cachedReads = 'test/unit/client/direct-reads.test.ts';
-const directReads = 'lib/client/direct-reads.ts';
+const cachedReads = 'test/unit/client/shared-cache-reads.test.ts';
+const directReads = 'lib/client/shared-cache-reads.ts';
 
 export const quorumMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- quorums

@@ -3,8 +3,8 @@
  */
 
 import { Client } from '../../../client/client.ts';
-import type { DirectReads } from '../../../client/direct-reads.ts';
 import type { NodeStatus } from '../../../client/node-health.ts';
+import type { SharedCacheReads } from '../../../client/shared-cache-reads.ts';
 import {
   type ActorAddress,
   CLIENT_ADDRESS_MIN,
@@ -30,7 +30,7 @@ interface WorldClientsOptions {
   readonly config: ClusterConfig;
   readonly ring: Ring;
   readonly random: Prng;
-  readonly direct: DirectReads | null;
+  readonly direct: SharedCacheReads | null;
   /** See `WorldOptions.directWriteShare`. */
   readonly directWriteShare: number;
   readonly probe: Probe;

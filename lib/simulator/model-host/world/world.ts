@@ -24,8 +24,8 @@
  */
 import type { Node } from '../../../../actors/node.ts';
 import type { Client } from '../../../client/client.ts';
-import { DirectReads } from '../../../client/direct-reads.ts';
 import { HostReadCaches } from '../../../client/host-read-caches.ts';
+import { SharedCacheReads } from '../../../client/shared-cache-reads.ts';
 import {
   type ActorAddress,
   isClientAddress,
@@ -173,7 +173,7 @@ export class World {
    * The clients' access to the shared-memory read cache, or `null` if all reads are sent as
    * messages.
    */
-  private readonly direct: DirectReads;
+  private readonly direct: SharedCacheReads;
   private readonly clientHost: WorldClients;
   private readonly events = new DelayQueue<() => void>();
   /** The number of callbacks from {@link at} that have not run yet. */
@@ -243,7 +243,7 @@ export class World {
       onFailure: (failure) => this.failures.push(failure),
     });
     for (const { id } of nodes) this.host.addMachine(id);
-    this.direct = new DirectReads(memory.shared);
+    this.direct = new SharedCacheReads(memory.shared);
     this.clientHost = new WorldClients({
       ...shared,
       count: clients,

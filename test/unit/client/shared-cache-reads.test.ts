@@ -1,7 +1,7 @@
-/** Direct reads from shared memory: when they succeed, and when the client must send a message. */
+/** Reads from shared memory: when they succeed, and when the client must send a message. */
 import test from 'ava';
-import { DirectReads } from '../../../lib/client/direct-reads.ts';
 import { HostReadCaches, memoryOf } from '../../../lib/client/host-read-caches.ts';
+import { DirectReads } from '../../../lib/client/shared-cache-reads.ts';
 import {
   type ActorAddress,
   nodeAddress,
@@ -153,7 +153,7 @@ test('a pending fsync keeps only the records that it covers out of the cache', (
   }
 });
 
-// ----------------------------------------------------------------- Direct reads in a cluster
+// ----------------------------------------------------------------- Cached reads in a cluster
 
 const shared = { readsDirectly: true, seed: 1 };
 

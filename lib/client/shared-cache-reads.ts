@@ -2,7 +2,7 @@
  * Reads records for direct gets (`direct-gets.ts`) from the nodes' shared-memory read caches,
  * without sending a message.
  *
- * A direct read succeeds only if R replica nodes have cached the same digest for the key, and one
+ * Such a read succeeds only if R replica nodes have cached the same digest for the key, and one
  * of them has also cached the record. It therefore never needs a merge. If any node has cached
  * another record and has stored no later one, the read goes to a coordinator, which can repair it.
  *
