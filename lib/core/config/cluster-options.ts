@@ -152,7 +152,7 @@ export interface ClusterOptions {
    */
   readonly allowReplicationChange?: boolean | undefined;
   /**
-   * Called repeatedly while this process [migrates](upgrading-old.md#store-migration) or salvages a store.
+   * Called repeatedly while this process [migrates](upgrading.md#store-migration) or salvages a store.
    *
    * @remarks Stores are migrated one node at a time, before `Cluster.open()` resolves. A node can salvage
    * a corrupt store at any time.
