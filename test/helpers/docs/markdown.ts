@@ -4,7 +4,7 @@ import path from 'node:path';
 import { projectFolder } from '../project/project-files.ts';
 
 /** The paths of all documents, relative to the project's root. */
-export const documents: readonly string[] = ['.', 'docs', 'test'].flatMap((directory) =>
+export const documents: readonly string[] = ['.', 'bench', 'docs', 'test'].flatMap((directory) =>
   fs
     .readdirSync(path.join(projectFolder, directory))
     .filter((name) => name.endsWith('.md'))

@@ -1,6 +1,6 @@
 /**
  * Follows one page of the docs as a reader would: runs its program, saves its files, runs its
- * commands and REPL sessions, and compares their output with the page. CONTRIBUTING.md describes
+ * commands and REPL sessions, and compares their output with the page. `test/README.md` describes
  * the kinds of code blocks.
  */
 import assert from 'node:assert/strict';
