@@ -81,7 +81,7 @@ export function addBenchOptions(command: Command): Command {
     )
     .option(
       '--requests <file>',
-      'replay the requests in a CSV file at their recorded times, instead of YCSB (see below)',
+      'replay the requests in a CSV file at their recorded times, instead of YCSB',
     )
     .option(
       '--speed <factor>',
@@ -94,7 +94,7 @@ export function addBenchOptions(command: Command): Command {
     )
     .option(
       '--simulated',
-      'run in virtual time on modeled machines, so that every run gives the same figures (see below)',
+      'run in virtual time on modeled machines, so that every run gives the same figures',
     )
     .addOption(
       runOption(
@@ -162,7 +162,7 @@ export function addBenchOptions(command: Command): Command {
     .addOption(
       new Option(
         '--compare <settings...>',
-        'benchmark several settings in alternating rounds, such as "3,1,1 3,2,2" or "api=bucket api=map" (see below); each is compared with the first',
+        'benchmark several settings in alternating rounds, such as "3,1,1 3,2,2" or "api=bucket api=map"; each is compared with the first',
       ).argParser((text, earlier?: readonly ComparedSetting[]) =>
         parseComparison(command.options, text, earlier),
       ),
@@ -206,7 +206,7 @@ export function addBenchOptions(command: Command): Command {
     .addOption(
       runOption(
         '--counts <file>',
-        'count the work of a fixed sequence of operations instead of timing them, and fail if it exceeds the counts in this file (see below)',
+        'count the work of a fixed sequence of operations instead of timing them, and fail if it exceeds the counts in this file',
       )
         .argParser(countsFile)
         .conflicts(timedOptions),
