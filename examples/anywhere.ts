@@ -19,7 +19,7 @@ const store: MapStore = table
   : await Cluster.open({ dataDir: './anywhere' });
 
 const stock = store.map<number>('stock');
-const orders = store.map<{ tea: string }>('orders', { indexes: { tea: 'tea' } });
+const orders = store.map<{ tea: string }>('orders').withIndexes({ tea: 'tea' });
 const mails = new JobQueue<string>(store, 'mails');
 
 /** Atomically decrements the stock, records the order and enqueues a confirmation email. */

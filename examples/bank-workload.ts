@@ -19,7 +19,7 @@ const keyOf = (account: number): string => `account-${account}`;
 export default defineWorkload({
   async setup({ cluster, records, isLoaded, signal }) {
     if (records < 2) throw new Error('A transfer needs two accounts. Pass --records 2 or more.');
-    const accounts = cluster.map<Account>('accounts', { indexes: { byBranch: 'branch' } });
+    const accounts = cluster.map<Account>('accounts').withIndexes({ byBranch: 'branch' });
     for (let first = 0; !isLoaded && first < records; first += BATCH_SIZE) {
       const ids = Array.from(
         { length: Math.min(BATCH_SIZE, records - first) },
@@ -48,7 +48,7 @@ export default defineWorkload({
     listBranch: {
       weight: 10,
       async run({ state, random }) {
-        const query = { index: 'byBranch', equals: random.int(BRANCH_COUNT), limit: 10 };
+        const query = { index: 'byBranch', equals: random.int(BRANCH_COUNT), limit: 10 } as const;
         const balances: number[] = [];
         for await (const { balance } of state.accounts.values(query)) balances.push(balance);
         return balances;

@@ -4,7 +4,7 @@
  *
  * Run it with `npx node examples/checkout.ts`.
  */
-import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
+import { Cluster, type MapStore } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 /** The quantity of each product, by product name. */
 type Cart = Readonly<Record<string, number>>;
@@ -13,10 +13,7 @@ type Cart = Readonly<Record<string, number>>;
  * Atomically subtracts the products in the customer's cart from the stock and deletes the cart.
  * Throws and changes nothing if a product is out of stock.
  */
-export async function checkOut(
-  store: Pick<Cluster, 'map' | 'transaction'>,
-  customer: string,
-): Promise<void> {
+export async function checkOut(store: MapStore, customer: string): Promise<void> {
   const [stock, carts] = [store.map<number>('stock'), store.map<Cart>('carts')];
   await store.transaction(async (tx) => {
     const cart = (await tx.map(carts).get(customer)) ?? {};
