@@ -60,14 +60,21 @@ export interface RingletStoreOptions {
  * `@keyvhq/core` 2. Keyv must serialize the values, as it does by default, and its namespace counts toward
  * the key size limit. `keyv.disconnect()` does not close the cluster.
  *
- * Reads reject with the errors of `map.get()`, and writes with those of `map.set()`. Keyv
- * [passes them on](recipes.md#keyv-and-abstract-level) in a way that depends on its version. A write in the
+ * Reads reject with the errors of `map.get()`, and writes with those of `map.set()`. A write in the
  * callback of an update or a transaction takes effect immediately, and an abort does not undo it.
  *
  * With Keyv 4 and 5, create one store for each Keyv instance. Their `iterator()` works only with
  * Keyv's own stores, and their `delete` returns an array for an array of keys. Do not pass
  * `useKeyPrefix: false`, because `clear()` finds a namespace by its prefix. Keyv 6 clears a
  * namespace one key at a time, so a store with another name is much faster to clear.
+ *
+ * How you receive an error depends on the version of Keyv:
+ *
+ * - Keyv 6 rejects the call, unless it has an `error` listener. With a listener, a read returns
+ *   `undefined`, and a write returns `false`.
+ * - Keyv 5 rejects a read, except for a `get` with compression. A write returns `false`, and
+ *   Ringlet emits a warning. Pass `throwOnErrors: true` to Keyv to make all calls reject.
+ * - Keyv 4 and `@keyvhq/core` reject every failed call.
  *
  * @example const sessions = new Keyv({ store: new RingletStore(cluster, 'sessions') });
  */

@@ -76,6 +76,39 @@ export interface WorkloadOperation<State, Instance = undefined> {
  * The default export of a workload module. All of its functions may be asynchronous. The module must
  * load within 30 seconds, so put slow work into `setup`. Its imports of `ringlet` resolve to the
  * installation that runs the benchmark, and `console.log` writes to stderr.
+ *
+ * With `--counts`, an operation's counts include its indirect work, such as that of job handlers
+ * and watches, for up to five seconds. Bytes may vary by 2%, and an operation may read two more
+ * rows for each call that it saves. The baseline must have the same operations, `--records`,
+ * `--executions`, `--seed` and N.
+ *
+ * A simulation of the module has these limits:
+ *
+ * - Performance measures, CPU usage and generated cryptographic keys stay real. A loop that only
+ *   polls the clock never ends, and the `requestTimeout` and `headersTimeout` of an HTTP server
+ *   never expire.
+ * - Synchronous file functions change real files. TLS, HTTP/2, UDP, DNS queries, child processes,
+ *   worker threads, `MessageChannel`, asynchronous native addons and most asynchronous file
+ *   functions other than reads end a search with status 2.
+ * - Each seed gets new copies of your files and their packages, but sees the changes that earlier
+ *   seeds have made to built-in objects. If they load a native addon, or a package that one of
+ *   Ringlet's adapters uses too, each seed also gets a new thread, which is slower.
+ * - Each thread runs your preloaded modules, such as tsx, which resolves imports without an
+ *   extension only from Node.js 22.22.3 or 24.11.1.
+ * - A killed or paused instance still runs to its next `await` if other code resolves its promise,
+ *   and a paused one if the state calls its callback. After `process.exit`, enclosing `catch` and
+ *   `finally` blocks run without a cluster.
+ * - A pause holds the data of the instance's connections. A kill resets them, but closes a
+ *   connection normally if its other end has no `error` listener.
+ * - A comparison cannot use the provided servers. Redis reads are never stale, and DynamoDB keys
+ *   must fit the cluster's `limits.keyBytesMax`.
+ * - A story omits the operation and the line of a Redis command that its client has queued behind
+ *   another one. It explains a stale read only by a partition, a stopped node or a wipe.
+ * - A search checks reads of maps, except for watches, reads with `copy`, reads in snapshots and
+ *   callback transactions, `count()` and `first()` on an index, and counts above 2,000 keys. It
+ *   detects the omissions of an index query only in maps of up to 256 keys. After a restart of the
+ *   host, it skips an item whose write was in flight until its next write. It checks no reads or
+ *   writes in a run with `wipe` or `remove`.
  */
 export interface Workload<State, Instance = undefined> {
   /** Loads the data and returns the state. It runs once for each cluster. */

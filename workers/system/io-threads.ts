@@ -4,6 +4,9 @@
  * The first call starts a thread. Up to a limit, another one starts whenever a call has waited for the others, so
  * that a slow disk does not delay the calls of other disks. Idle threads exit, and do not keep the process alive.
  * If no thread can start, the calls block the caller's thread instead.
+ *
+ * Each thread uses about 10 MiB, and the application's thread and each worker can start up to 16.
+ * They need 32 free file descriptors.
  */
 import fs from 'node:fs';
 import { Worker } from 'node:worker_threads';

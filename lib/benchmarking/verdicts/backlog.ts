@@ -2,6 +2,15 @@
  * The verdict on the rate of an open loop, which lists the intervals in which its backlog grew. A store has kept
  * up if there is none. Every mode and every output of the benchmark uses this verdict.
  *
+ * The backlog includes the operations that are rejected or time out in an overload or a stall, but
+ * no other failures. It must grow for about a second, by more than 2% of the offered operations,
+ * and by more than random noise. A constant latency is no backlog, and neither is a single pause or
+ * rise of the latency of up to 2.5 seconds.
+ *
+ * The verdict describes the queue of one run, not the store's mean capacity. At low rates, random
+ * service times can build a real backlog at 90% of that capacity, and random arrivals can hide or
+ * misdate a small deficit. A run of more than a day can hide a short spike.
+ *
  * Invariant: the verdict depends only on the account.
  */
 import { round } from '../../terminal/output.ts';

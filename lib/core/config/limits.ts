@@ -49,6 +49,35 @@ export interface Limits {
    * or links have faults. So are those of writes and callbacks while an fsync takes between 15 ms and 1/32 of
    * `requestTimeoutMs`. Further calls [wait](errors.md#backpressure). `clientSentCountMax` limits the writes too.
    *
+   * A call does not count while it waits for your callback, a hot key, a backfill or a partition
+   * without a quorum, unless such calls exceed 32 times the limit, or fewer with a small memory
+   * budget. Until the client notices an outage, which takes up to 500 ms for each frozen node, the
+   * calls of that partition do count. Otherwise, a call waits for its client's calls on other items
+   * only in these cases:
+   *
+   * - An index query, or the commit of a transaction that has read a range, waits for the start of
+   *   its map's queued writes.
+   * - A listing by key does so if more than 4,096 items have queued writes, and waits for any
+   *   queued `setMany` of a stream.
+   * - The first step of `updateMany` and `clear` waits for earlier writes.
+   * - A long `setMany`, a bulk call on a range, and writes that total 1/64 of the memory budget
+   *   wait for the start of queued snapshots.
+   * - A write waits for an earlier snapshot during recovery, or while an expiring item is being
+   *   changed.
+   * - A write waits for an earlier `getMany` of its item, which may follow a write of an
+   *   unavailable item.
+   *
+   * A default timeout excludes these waits, a transaction's wait at a hot key, and the time in
+   * which the thread was blocked. Calls that are queued for an unavailable partition fail after one
+   * to two default timeouts, and callback transactions after up to about six. While the host does
+   * not respond, a request fails within four default timeouts, and an administrative call such as
+   * `backup()` within twice `controlTimeoutMs`.
+   *
+   * A new call fails with RINGLET_OVERLOADED once the client's unfinished calls fill
+   * `memoryBytesMax`, or half of a budget below 1280 MiB. Besides its keys and values, a call on
+   * one item counts as 3 to 6 KiB, a listing as 7 to 10 KiB, and a wait for a job's result as 17
+   * KiB.
+   *
    * @default 256
    */
   readonly clientRunningCountMax: number;

@@ -214,6 +214,18 @@ function checkFit(options: TableOptions, settings: TableSettings): void {
  * same API as those of a cluster, and their updates are atomic across all machines. Unlike in a
  * cluster, reads outside of a transaction can see part of a transaction that is still in flight.
  *
+ * On ScyllaDB, these restrictions apply:
+ *
+ * - Set the write isolation policy to `always_use_lwt`, and write in only one data center. Ringlet
+ *   checks neither, and updates can otherwise be lost.
+ * - There are no transactions, so job queues and unique indexes fail, as does a transaction that
+ *   uses several items and writes any of them.
+ * - TTL must stay disabled, because it can erase an item that was written again. Items still
+ *   expire, but only scans remove their tombstones, so occasionally run `count()` on a map that you
+ *   never scan.
+ * - Avoid watches. They lag by 10 seconds, report changes from before their start, and must poll
+ *   many shards.
+ *
  * @throws {RingletError} RINGLET_TABLE, RINGLET_UNAVAILABLE, RINGLET_OPTION_INVALID,
  * RINGLET_FORMAT_NEWER
  * @example

@@ -55,6 +55,14 @@ const SEED_COUNT_MAX = 1_000_000_000;
  * A run is reproducible if the workload and the check wait only for the cluster and `sleep`, and
  * take random numbers only from the scope that they are given.
  *
+ * If a second run of a failed seed differs, the failure has `isReproducible: false`. A job worker
+ * stores the name of the real process, so its run can differ in another process.
+ *
+ * The simulator does not check a bucket key for lost writes or stale reads once your workload
+ * writes it with a TTL, with a lower W than the cluster's, or with a context that is not among the
+ * last 10,000 that the run returned for it. The same applies if requests use different values of N
+ * for the key.
+ *
  * @returns a report. An error from the workload or the check is reported as a failure, and does not
  * make `simulate` reject.
  * @throws {RingletError} if an option is invalid

@@ -4,7 +4,7 @@
  * that inherit it, link to that description.
  */
 import ts from 'typescript';
-import { descriptionOf, tagsOf } from './doc-comments.ts';
+import { blocksOf, descriptionOf, tagsOf } from './doc-comments.ts';
 import { type EntryPoint, pagesOf } from './entry-points.ts';
 import { commonLimits } from './generated-parts.ts';
 import { anchorOf, listOf } from './markdown.ts';
@@ -161,7 +161,7 @@ class Reference {
     const own = withoutNarrowingOverloads(groups.get(symbol) ?? []).map((node) => {
       const isCommon = symbol.name === 'Limits' && commonLimits.includes(nameOf(node));
       const text = isCommon ? 'See [Limits](configuration.md#limits).' : commentOf(node);
-      return `- ${this.code(node)}  \n  ${text}`.trimEnd();
+      return `- ${this.code(node)}  \n  ${text.replace(/\n(?=.)/g, '\n  ')}`.trimEnd();
     });
     groups.delete(symbol);
     const inherited = [...groups].map(([owner, members]) => {
@@ -213,15 +213,14 @@ function commentOf(node: ts.Declaration): string {
     tagsOf(node, tag).map(
       (text, index) => `${index === 0 ? label : ''}${text}${/[.?!]$/.test(text) ? '' : '.'}`,
     );
-  return [
-    descriptionOf(node),
+  const tags = [
     ...labeled('param', ''),
     ...labeled('returns', '*Returns:* '),
     ...labeled('default', '*Default:* '),
     ...labeled('throws', '*Throws:* '),
-  ]
-    .join(' ')
-    .trim();
+  ].join(' ');
+  const blocks = blocksOf(node);
+  return (blocks === null ? `${descriptionOf(node)} ${tags}` : `${blocks}\n\n${tags}`).trim();
 }
 
 /** A function can have both public and internal overloads. */

@@ -1,9 +1,28 @@
-/** Converts the doc comment of a declaration to single lines of Markdown. */
+/** Converts the doc comment of a declaration to Markdown. */
 import ts from 'typescript';
 
 /** Returns the text of a doc comment before its tags, or an empty string. */
 export function descriptionOf(node: ts.Node): string {
-  return markdownOf(ts.getJSDocCommentsAndTags(node).filter(ts.isJSDoc).at(-1)?.comment);
+  return markdownOf(ownCommentOf(node));
+}
+
+/** Returns the same text with its paragraphs and list items on separate lines, or null if it has no list. */
+export function blocksOf(node: ts.Node): string | null {
+  const text = ts.getTextOfJSDocComment(ownCommentOf(node)) ?? '';
+  if (!text.includes('\n\n- ')) return null;
+  return text
+    .split('\n\n')
+    .map((block) =>
+      block
+        .split(/\n(?=- )/)
+        .map(markdownOf)
+        .join('\n'),
+    )
+    .join('\n\n');
+}
+
+function ownCommentOf(node: ts.Node): ts.JSDoc['comment'] {
+  return ts.getJSDocCommentsAndTags(node).filter(ts.isJSDoc).at(-1)?.comment;
 }
 
 /**

@@ -96,6 +96,16 @@ test('the README links to every page of the manual', (t) => {
   );
 });
 
+test('the manual and the guide for contributors stay short', (t) => {
+  // This counts as `wc -w` does, so it includes code blocks and the markup of tables.
+  const wordCount = (text: string) => text.match(/\S+/g)!.length;
+  const pages = documents.filter((name) => /^docs\/(?!api)/.test(name));
+  const manualCount = wordCount(pages.map((name) => readText(name)).join('\n'));
+  t.true(manualCount <= 40_000, `The manual has ${manualCount} words.`);
+  const guideCount = wordCount(readText('CONTRIBUTING.md'));
+  t.true(guideCount <= 2500, `CONTRIBUTING.md has ${guideCount} words.`);
+});
+
 test('every written page links to the guarantees', (t) => {
   const pages = documents.filter((name) => /^docs\/(?!api|guarantees)/.test(name));
   t.deepEqual(

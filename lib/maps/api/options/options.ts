@@ -26,6 +26,10 @@ export interface MapOptions<T> {
    *
    * `'any'` is for tools, for repairs and for maps with keys of several types. It records no type, and its bounds must be entire keys.
    *
+   * With `group`, a bound or a prefix starts at the second part of a tuple, or is an entire key. A
+   * string prefix matches the start of a part. A function that is generic in the key type takes a
+   * `ClusterMap<T, K>` with `K extends MapKey`.
+   *
    * @default strings, bytes and pairs of these, which are returned as strings if they are valid UTF-8
    */
   readonly keyType?: KeyType | undefined;

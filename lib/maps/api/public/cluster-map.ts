@@ -97,6 +97,32 @@ export function handleOf<T>(map: ClusterMap<T, MapKey>, key: MapKey): ItemHandle
  * Callbacks, iterables and codecs run in the `AsyncLocalStorage` context of the call that needs
  * them. A backfill uses the context of the call that started it, which is normally `map()`.
  *
+ * A client's calls on one item take effect [in order](maps.md#order-of-calls). That covers reads
+ * without `copy`, writes, jobs, `getMany`, `setMany` of an array, a `Map` or a `Set`, transactions
+ * on known keys, and the commit of a callback transaction. If you do not await the earlier call,
+ * these cases are exceptions:
+ *
+ * - A snapshot, a listing or a read through `tx` can miss an earlier write.
+ * - Any call can overtake a callback transaction, a listing, `setMany` of a stream, `clear`,
+ *   `updateMany` or `drop`.
+ * - A call from the `onProgress` of `setMany`, or without `tx` from a retried transaction, starts
+ *   at once, to avoid a deadlock.
+ * - A `setMany` whose `onProgress` takes longer than `requestTimeoutMs` can overwrite a later
+ *   write.
+ * - A read can overtake a write that waits for a retried transaction, because that may be waiting
+ *   for the read.
+ * - Of two overlapping reads, one of which is a `getMany`, the later can miss another client's
+ *   write that the earlier sees.
+ * - If a transaction on known keys runs again after a failed write, a read can miss a write that
+ *   only the second run makes.
+ *
+ * A listing can [lose its state](maps.md#limits). While a loop over an index pauses, all writes to
+ * its map count toward that limit. A filtered loop with a `limit` of up to 1,000 can also fail
+ * after a minute if items expire.
+ *
+ * If the system clock is set back, expired items that have not been garbage-collected reappear,
+ * even if you deleted them while they were expired. On DynamoDB, their index entries do not.
+ *
  * @example
  * const users = cluster.map<User>('users');
  * await users.set('ann', { name: 'Ann' });

@@ -2,6 +2,12 @@
  * Records the key type of a map after its first write with a number or tuple type, and checks all later writes
  * against it. The sequencer and a DynamoDB table each run one guard.
  *
+ * The check can miss a mismatch. It samples only the first and last 64 keys, and waits at most half
+ * a second for them. A write that overlaps the first typed write can pass, and so can another
+ * client's reads for about a second. On a table, other processes learn the type within half of
+ * `indexDelayMs`, and a late record can outlive a `drop`. An outage, a crash or an immediate backup
+ * can omit the record until the next typed write.
+ *
  * Invariants:
  * 1. A write whose key has the recorded type needs no request. Neither does a delete, nor a write without
  *    such a type to a map that has no record.

@@ -14,6 +14,9 @@
  * loader, and would then lose every attempt. So before an idle holder loses its reservation, such reads overtake the
  * writes, and the holder gets as much time again.
  *
+ * A holder is *idle* if it makes no call through `tx` for a twentieth of `requestTimeoutMs` plus
+ * twice the duration of its previous attempt.
+ *
  * Invariants:
  *
  * 1. A holder gets all of its ranges at once, and waits only for earlier requests, so holders cannot deadlock.

@@ -2,6 +2,9 @@
  * A fence and its stored format. A fence is a range tombstone with exceptions: it voids the writes of earlier
  * processes in a key range, except for the keys that a majority of the replicas had when it was built.
  *
+ * A range read stores a fence if a replica node is down, cut off, or silent for half of the timeout
+ * and at least two seconds. The fence covers the range and up to 1,024 keys on either side.
+ *
  * Invariant: a hash collision can only spare a key, and never voids one.
  */
 import type { PartitionId, RecordKey } from '../../../../core/base/address.ts';
