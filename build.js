@@ -53,9 +53,10 @@ const GROUP_PATTERNS = [
   /^workers\//,
 ];
 /** Small modules that every host loads on demand, and that would otherwise each become a chunk. */
-const SYSTEM_GROUP = new Set(
-  ['random', 'boot-id', 'processes', 'cursor-key'].map((name) => `workers/system/${name}.ts`),
-);
+const SYSTEM_GROUPS = [
+  ['random', 'boot-id', 'processes', 'cursor-key'],
+  ['system-errors', 'rename-file', 'remote-path'],
+].map((names) => new Set(names.map((name) => `workers/system/${name}.ts`)));
 const entryFiles = Object.values(entries)
   .map((entry) => entry.default?.replace('./dist/', ''))
   .filter((file) => file !== undefined && file !== TESTING);
@@ -66,7 +67,7 @@ await bundle(
     'lib/search/workload-worker.js',
     'lib/testing/setup/test-thread.js',
   ],
-  [...(await chunkGroups()), SYSTEM_GROUP],
+  [...(await chunkGroups()), ...SYSTEM_GROUPS],
 );
 await bundle(['workers/thread/thread-entry.js']);
 const declarations = reachableDeclarations(Object.values(entries));

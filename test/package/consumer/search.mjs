@@ -1,4 +1,4 @@
 /** A workload module for `ringlet sim`, which must find no failure in it. */
 export default {
-  operations: { write: { run: ({ cluster, key }) => cluster.map('m').set(key, 1) } },
+  operations: { write: { run: ({ cluster }) => cluster.map('m').set('k', 1) } },
 };
