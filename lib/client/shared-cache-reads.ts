@@ -30,7 +30,7 @@ interface DirectResult {
   readonly owner: ActorAddress;
 }
 
-export class DirectReads {
+export class SharedCacheReads {
   readonly gate: ReadGate;
   private readonly copiesOf: (ReadCache | undefined)[] = [];
   /** The position of each replica node's entry during a read. */

@@ -1,7 +1,7 @@
 /** Reads from shared memory: when they succeed, and when the client must send a message. */
 import test from 'ava';
 import { HostReadCaches, memoryOf } from '../../../lib/client/host-read-caches.ts';
-import { DirectReads } from '../../../lib/client/shared-cache-reads.ts';
+import { SharedCacheReads } from '../../../lib/client/shared-cache-reads.ts';
 import {
   type ActorAddress,
   nodeAddress,
@@ -26,7 +26,7 @@ function share() {
   for (const owner of owners) memory.addNode(owner, owner % 2);
   const shared = memory.shared;
   const nodes = owners.map((owner) => memoryOf(shared, owner)!.copies!);
-  const direct = new DirectReads(shared);
+  const direct = new SharedCacheReads(shared);
   const read = (needed: number) => {
     const found = direct.read(partition, key, owners, needed);
     return found === null ? null : [...found.record, `at ${found.owner}`];
