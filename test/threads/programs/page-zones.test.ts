@@ -53,7 +53,7 @@ testWithBrowser('web UI: a user isolates, heals, extends, blocks and kills a zon
     `${all('.zone-link')}.filter((one) => one.textContent === '40 ms').length === 3`,
   );
 
-  await browser.evaluate(`document.querySelector('header a').focus()`);
+  await browser.evaluate(`document.querySelector('header summary').focus()`);
   for (const key of ['Tab', 'ArrowRight', 'Enter'] as const) await browser.press(key);
   t.deepEqual(await texts('#actions h2'), ['zone-2 (b, e, h)']);
   await click('[data-action=isolate]');

@@ -189,7 +189,7 @@ testWithBrowser(
     // Tab moves the focus from the diagram's nodes to its links, and then to the buttons.
     const focused = () =>
       browser.evaluate(`document.activeElement.ariaLabel ?? document.activeElement.id`);
-    await browser.evaluate(`document.querySelector('header a').focus()`);
+    await browser.evaluate(`document.querySelector('header summary').focus()`);
     await browser.press('Tab');
     t.is(await focused(), 'Node a, running');
     const sign = `getComputedStyle(document.activeElement.querySelector('.focus')).visibility`;
