@@ -69,7 +69,7 @@ const waste: Readonly<Record<string, Change>> = {
   'uncached get: node bytes': append(
     'workers/storage/store/sqlite-store.ts',
     'get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {',
-    'globalThis.waste = new ArrayBuffer(1024);',
+    'globalThis.waste = new ArrayBuffer(2048);',
   ),
   'set: messages': append(
     'lib/client/direct-writes.ts',

@@ -43,8 +43,8 @@ const rejected: [title: string, command: string, input: () => string, message: R
   [
     'a baseline of empty lines',
     'bench --baseline input',
-    () => '\n'.repeat(6e7),
-    /more than \d+ lines/,
+    () => '\n'.repeat(2e7),
+    /the file is empty/,
   ],
   ['a wide baseline', 'try --baseline input -- node -v', wide, /too large/],
   [
