@@ -85,8 +85,8 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
   ['verify', /divergedCount +0/],
   ['assert converged', /ok/],
   ['stats', /recordCount/],
-  ['freeze f', /paused/],
-  ['thaw f', /resumed/],
+  ['freeze f', /frozen/],
+  ['thaw f', /thawed/],
   // The node that is down keeps the join in progress.
   ['kill f', /killed/],
   ['join x', /Ring change started/],

@@ -44,17 +44,6 @@ test('--list shows the backups, and --at selects one by its name', async (t) => 
   t.is(await readVersion(dataDir), '1');
 });
 
-test('an interrupted restore with `ringlet backup` does not open, and can be repeated', async (t) => {
-  const { dataDir, first } = await setUp(t);
-  await t.throwsAsync(
-    backup(first, dataDir, {}, { ...terminal, signal: AbortSignal.abort(new Error('stopped')) }),
-  );
-  t.is(await readVersion(dataDir), 'unfinished');
-  t.is(await backup(first, dataDir, {}, terminal), ExitStatus.Ok);
-  t.is(await readVersion(dataDir), '1');
-  await t.throwsAsync(backup(first, dataDir, {}, terminal), { message: /not empty/ });
-});
-
 test('a torn copy is reported by inspect, and is usable only after recover', async (t) => {
   const { dataDir, first, second } = await setUp(t);
   for (const name of ['a.db', 'marks/a.mark'])

@@ -278,6 +278,10 @@ test('a clean shutdown keeps an index exact, unless an entry is pending', async 
   await shop.failing(ENTRIES, () => shop.map.delete('a'));
   await shop.restart('close');
   t.is(await shop.total(), 1);
+  // No intent removes the entry of a write that has failed to store its item.
+  await shop.failing(ITEMS, () => shop.map.set('d', { v: 4 }));
+  await shop.restart('close');
+  t.is(await shop.total(), 1);
 });
 
 test('after a crash, each range is verified once', async (t) => {

@@ -55,3 +55,19 @@ test('an abort ends a listing in the middle of a page', async (t) => {
   aborter.abort();
   await t.throwsAsync(cluster.settle(values.next()), { code: 'RINGLET_ABORTED' });
 });
+
+test('a scan of a bucket returns the keys whose TTL is extended after their page was fetched', async (t) => {
+  const cluster = SimulatedCluster.open({ partitions: 8 });
+  const bucket = cluster.bucket('b');
+  const keys = Array.from({ length: 600 }, (_, id) => `k${1000 + id}`);
+  const setAll = (ttlMs: number) =>
+    cluster.settle(Promise.all(keys.map((key) => bucket.set(key, new Uint8Array(1), { ttlMs }))));
+  await setAll(5000);
+  // Scans through coordinators keep fetched records for later rounds.
+  await cluster.network.setDefault({ latencyMs: 1 });
+  const listing = bucket.keys();
+  t.is((await cluster.settle(listing.next())).value, keys[0]);
+  await setAll(600_000);
+  await cluster.run(6000);
+  t.deepEqual(await cluster.settle(listOf(listing)), keys.slice(1));
+});

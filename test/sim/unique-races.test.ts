@@ -1,9 +1,11 @@
 /** Tests unique indexes under races, outages and crashes, in virtual time. */
 
 import test from 'ava';
-import { isIndexKey, splitRecordKey } from '../../lib/core/base/address.ts';
+import { isIndexKey, mapPrefix, recordKey, splitRecordKey } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/index.ts';
+import { restoreIndexEntry } from '../../lib/maps/api/index/map-indexes.ts';
 import { handleOf } from '../../lib/maps/api/public/cluster-map.ts';
+import { encoded, locateEntries } from '../../lib/maps/contract/format/entry-keys.ts';
 import { checkIndexes } from '../../lib/maps/contract/format/index-options.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
@@ -122,7 +124,17 @@ test('a hot item does not starve a write that wants its value', async (t) => {
   await cluster.settle(visitors);
 });
 
-test('a stale entry does not keep its value from being reused', async (t) => {
+test('a stale entry of an item that has another value rejects no write', async (t) => {
+  const { cluster, users, ends, environment, items } = await open({ ann: { email: 'b' } });
+  const settings = settingsOf({ n: 3, r: 2, w: 2 });
+  const indexes = await cluster.settle(items.indexes.define('users', [], settings));
+  const key = recordKey(mapPrefix('users'), 'ann');
+  const [entry] = locateEntries(environment.ring, key, indexes, [[encoded('a', String, 9)]], null);
+  await cluster.settle(restoreIndexEntry(items, entry!, settings));
+  t.deepEqual(await ends(users.set('bob', { email: 'a' })), ['ok']);
+});
+
+test('an entry whose removal is slow does not keep its value from being reused', async (t) => {
   const { cluster, users, delays, ends } = await open({ ann: { email: 'a' } });
   let isRemovalHeld = true;
   delays.request = (key) => (isRemovalHeld && isIndexKey(key) && key.endsWith('ann') ? 400 : 0);

@@ -306,7 +306,7 @@ export const directReadMutants: readonly Mutant[] = [
         by: '{',
       },
     ],
-    test: { file: 'test/sim/slow-listings.test.ts', title: 'with slow links' },
+    test: { file: 'test/sim/slow-listings.test.ts', title: 'a scan of a bucket' },
   },
   {
     id: 'direct-count-ignores-digests',
