@@ -227,7 +227,7 @@ test('a queue in a table of format 1 keeps its jobs, and locks out earlier relea
   t.is((await recordsInPlace(TableName)).length, 2, 'other writers may not use guards yet');
   // A running process of format 1 parses this record before it writes to the map.
   for (const { v } of await itemsUnder(TableName, /^maps$/)) {
-    t.throws(() => JSON.parse(Buffer.from(v!.B!).toString()), { message: /Format 2/ });
+    t.throws(() => JSON.parse(Buffer.from(v!.B!).toString()), { message: /Format 6/ });
   }
   await age(TableName, 3 * 3600);
   await askUntil(async () => (await map.count()) + (await recordsInPlace(TableName)).length === 0);
