@@ -460,7 +460,7 @@ test('PartiQL: faults are injected into each statement of a batch independently'
   const batch = await hasty.send(new BatchExecuteStatementCommand({ Statements }));
   t.deepEqual(
     batch.Responses?.map(({ Error: error }) => error?.Code),
-    [undefined, 'ProvisionedThroughputExceeded'],
+    [undefined, 'ThrottlingError'],
   );
   t.deepEqual(await find('SELECT * FROM faulty'), [{ artist: 'a' }]);
 });
