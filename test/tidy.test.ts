@@ -204,7 +204,7 @@ test('no two sibling directories import each other, at any depth', (t) => {
   ];
   t.deepEqual(checkDirectoryCircles(files), ['lib/a > lib/b > lib/a']);
   const nested = [
-    parseSource('workers/a/x/one.ts', "import '../y/deep/two.ts';\nimport '../shared.ts';"),
+    parseSource('workers/a/x/one.ts', "import '../y/deep/two.ts';\nimport '../common.ts';"),
     parseSource('workers/a/y/three.ts', "import '../x/one.ts';"),
   ];
   t.deepEqual(checkDirectoryCircles(nested), ['workers/a/x > workers/a/y > workers/a/x']);

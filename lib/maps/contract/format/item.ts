@@ -86,7 +86,7 @@ export function findItem(record: Uint8Array | null, isOnMajority: boolean): Foun
 }
 
 function writeIn({ value, expiresMs }: DottedSibling, isOnMajority: boolean): FoundItem {
-  if (value === null) throw new MalformedError('an item without a itemVersion');
+  if (value === null) throw new MalformedError('an item without a version');
   const reader = new ByteReader(value);
   const isHeld = reader.uint8() === ItemTag.held;
   const sequenceNumber = reader.varint();
@@ -120,7 +120,7 @@ export function currentItem(record: Uint8Array, time: { readonly wallMs: number 
   let expiresMs = 0;
   for (const sibling = new SiblingCursor(record); sibling.next(); ) {
     const { valueStart, valueLength } = sibling;
-    if (valueLength < 0) throw new MalformedError('an item without a itemVersion');
+    if (valueLength < 0) throw new MalformedError('an item without a version');
     const reader = new ByteReader(record, valueStart, valueStart + valueLength);
     const isHeld = reader.uint8() === ItemTag.held;
     const sequenceNumber = reader.varint();
