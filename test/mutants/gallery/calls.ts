@@ -60,10 +60,10 @@ export const callMutants: readonly Mutant[] = [
     'half of the timeout',
     ['lib/jobs/job-order.ts', '(startMs + this.nowMs()) / 2', 'startMs - 1'],
   ),
-  detectedIn('sim/real-host')(
+  detectedIn('unit/client/stalled-requests')(
     'frozen-nodes-are-noticed-in-turn',
     'listings keep their places for 500 ms for each frozen node',
-    'soon after two nodes have frozen',
+    'a second node falls silent',
     [
       'lib/client/stalled-requests.ts',
       'isSuspicious ? SECOND_SILENCE_MS',
