@@ -1,5 +1,6 @@
 /** Tests the reads of a commit whose items and index entries are only in its intent, in virtual time. */
 import test from 'ava';
+import { allKeys, readAllBucketsSettings } from '../../../lib/client/scans/scan.ts';
 import { exportLines } from '../../../lib/cluster/export.ts';
 import { splitRecordKey } from '../../../lib/core/base/address.ts';
 import { hasNoValue } from '../../../lib/core/clock/item-tag.ts';
@@ -122,6 +123,37 @@ test.serial(
     }
     replaceSequencer(cluster);
     t.deepEqual(await cluster.settle(read(cluster, 'listing')), COMMITTED);
+  },
+);
+
+/** Isolates the node a after a crash, and returns a function that asks for the deferred writes of a read at its location. */
+async function crashAndIsolate() {
+  const { cluster, crash, countStored } = await open();
+  const { environment } = crash();
+  cluster.network.partition([['a']]);
+  await cluster.run(50);
+  const find = (r: number) => {
+    const settings = { ...readAllBucketsSettings(environment, { r }), location: 'a' };
+    return environment.items.deferredWrites(allKeys.maps, settings);
+  };
+  return { cluster, countStored, find };
+}
+
+test.serial('after a crash, a quorum read on the minority side waits for the replay', async (t) => {
+  const { cluster, countStored, find } = await crashAndIsolate();
+  const storedCount = countStored('map');
+  // Another thread reads the nodes only after this response, by which time its links may have healed.
+  t.deepEqual(await cluster.settle(find(2)), []);
+  t.true(countStored('map') > storedCount);
+});
+
+test.serial(
+  'after a crash, a single copy on the minority side does not wait for the replay',
+  async (t) => {
+    const { cluster, find } = await crashAndIsolate();
+    const startMs = cluster.nowMs;
+    t.deepEqual(await cluster.settle(find(1)), []);
+    t.is(cluster.nowMs, startMs);
   },
 );
 
