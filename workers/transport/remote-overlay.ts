@@ -24,6 +24,8 @@ interface IntendedWrites {
   readonly all: readonly LocatedWrite[];
   /** Those that the nodes have not replaced, or `null` until that is known. */
   current: readonly LocatedWrite[] | null;
+  /** True if the comparison has failed. A read of these keys must then read the intents again. */
+  hasFailed: boolean;
 }
 
 /** The number of writes of one partition that are compared with the nodes at once. */
@@ -42,14 +44,14 @@ export function addRemoteOverlay(client: Client, items: ItemAccess): void {
     const commitCount = counters && Atomics.load(counters, DeferredSlot.commits);
     let own = known?.commitCount === commitCount ? known : null;
     known = own;
-    if (own === null) {
+    const isWanted = ({ location }: LocatedWrite) => isInRange(range, location.recordKey);
+    if (own === null || own.writes.some(({ all, hasFailed }) => hasFailed && all.some(isWanted))) {
       const sent = await items.deferredWrites(range, settings);
       if (sent !== null) return sent;
       own = { commitCount: commitCount!, writes: await readIntents(client, settings) };
       const isChecked = Atomics.load(counters!, DeferredSlot.unchecked) === 0;
       if (settings.replication.r !== 1 && isChecked) keep(own, settings);
     }
-    const isWanted = ({ location }: LocatedWrite) => isInRange(range, location.recordKey);
     // An unavailable partition must delay only the reads of its own keys.
     const found = await Promise.all(
       own.writes.map(
@@ -71,7 +73,7 @@ export function addRemoteOverlay(client: Client, items: ItemAccess): void {
           part.current = current;
         },
         () => {
-          if (known === own) known = null;
+          part.hasFailed = true;
         },
       );
   }
@@ -120,7 +122,7 @@ async function readIntents(client: Client, given: RequestSettings): Promise<Inte
     }
   }
   const byPartition = Map.groupBy(newest.values(), ({ location }) => location.partition);
-  return Array.from(byPartition.values(), (all) => ({ all, current: null }));
+  return Array.from(byPartition.values(), (all) => ({ all, current: null, hasFailed: false }));
 }
 
 /** Returns the writes that the nodes have not replaced. */

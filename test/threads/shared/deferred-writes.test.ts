@@ -123,15 +123,10 @@ test('a worker thread sees deferred writes while the host is blocked [slow]', as
   t.not(held.count, 0);
 });
 
-test('while the host is blocked, an unavailable item of an intent delays only its own reads [slow]', async (t) => {
-  using held = holdDeferredWrites();
-  await using cluster = await Cluster.open({
-    ...options,
-    nodes: 6,
-    partitions: 32,
-    requestTimeoutMs: 2 * WAIT_MS_MAX,
-  });
-  const worker = await startThread(t, cluster);
+const LARGER = { ...options, nodes: 6, partitions: 32, requestTimeoutMs: 2 * WAIT_MS_MAX };
+
+/** Commits items of two groups, and returns the nodes without which only one of them is unavailable. */
+async function commitGroups(cluster: Cluster, worker: Caller) {
   const map = cluster.map('m');
   const { ring } = (cluster as never as { host: { membership: { ring: Ring } } }).host.membership;
   const holders = cluster.ring().owners[partitionOf(ring, INTENT_PREFIX)]!;
@@ -144,7 +139,15 @@ test('while the host is blocked, an unavailable item of an intent delays only it
   await cluster.transaction(async (tx) => {
     for (const group of [unavailable, healthy]) await tx.map(map).set([group, 'a'], group);
   });
-  await cluster.network.partition(othersOf(unavailable).map((id) => [id]));
+  return { healthy, unavailable, failing: othersOf(unavailable) };
+}
+
+test('while the host is blocked, an unavailable item of an intent delays only its own reads [slow]', async (t) => {
+  using held = holdDeferredWrites();
+  await using cluster = await Cluster.open(LARGER);
+  const worker = await startThread(t, cluster);
+  const { healthy, unavailable, failing } = await commitGroups(cluster, worker);
+  await cluster.network.partition(failing.map((id) => [id]));
   const done = new Int32Array(new SharedArrayBuffer(4));
   const result = worker.call(
     async (client, own, flag) => {
@@ -164,6 +167,35 @@ test('while the host is blocked, an unavailable item of an intent delays only it
   t.deepEqual(await result, [[healthy], 'RingletError']);
   t.not(held.count, 0);
   await cluster.network.heal();
+});
+
+test('while the host is blocked, an unavailable item does not make each listing compare the intents [slow]', async (t) => {
+  const listingCount = 30;
+  using _held = holdDeferredWrites();
+  await using cluster = await Cluster.open(LARGER);
+  const worker = await startThread(t, cluster);
+  const { healthy, unavailable, failing } = await commitGroups(cluster, worker);
+  await Promise.all(failing.map((id) => cluster.node(id).kill()));
+  const done = new Int32Array(new SharedArrayBuffer(4));
+  const result = worker.call(
+    async (client, own, flag) => {
+      const found = [];
+      for (const group of own)
+        found.push(
+          await Array.fromAsync(client.map('m').values({ group })).catch(({ code }) => code),
+        );
+      Atomics.store(flag, 0, 1);
+      Atomics.notify(flag, 0);
+      return found;
+    },
+    [...Array<string>(listingCount).fill(healthy), unavailable],
+    done,
+  );
+  t.not(Atomics.wait(done, 0, 0, WAIT_MS_MAX), 'timed-out');
+  t.deepEqual(await result, [...Array(listingCount).fill([healthy]), 'RINGLET_UNAVAILABLE']);
+  const nodes = (await cluster.stats()).flatMap((thread) => thread.nodes);
+  const getCount = nodes.reduce((sum, { counters }) => sum + counters.getCount, 0);
+  t.true(getCount < listingCount / 2, `${getCount} gets`);
 });
 
 test('a client process sees deferred writes, also after its host is killed [slow]', async (t) => {
