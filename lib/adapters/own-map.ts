@@ -34,6 +34,8 @@ export class OwnMap<T> {
   private readonly source: MoveSource;
   private readonly plain: ClusterMap<T, MapKey>;
   private readonly options: OwnMapOptions<T>;
+  /** The names to pass to `source`. They differ from those of the maps if it is a wrapper that adds a prefix. */
+  private readonly names: { readonly plain: string; readonly suffixed: string };
   private opening: Promise<ClusterMap<T, MapKey>> | null = null;
   private opened: ClusterMap<T, MapKey> | null = null;
   private waitingCount = 0;
@@ -47,7 +49,8 @@ export class OwnMap<T> {
     this.plain = resuming(source.map(name, mapOptions));
     const isShort = Buffer.byteLength(`${name}: ${suffix}`) <= NAME_BYTES_MAX;
     const stem = isShort ? name : createHash('sha256').update(name).digest('hex').slice(0, 32);
-    this.suffixed = resuming(source.map(`${stem}: ${suffix}`, mapOptions));
+    this.names = { plain: name, suffixed: `${stem}: ${suffix}` };
+    this.suffixed = resuming(source.map(this.names.suffixed, mapOptions));
   }
 
   /** Passes the map to `call` once it has all values. After a failure, the next call resumes the move. */
@@ -85,7 +88,7 @@ export class OwnMap<T> {
   }
 
   private async open(): Promise<ClusterMap<T, MapKey>> {
-    const { source, plain, suffixed, options } = this;
+    const { source, plain, suffixed, names, options } = this;
     const record = new AdapterRecord(source, suffixed.name);
     let state = await record.read();
     if (state === undefined && source.bucket === undefined) {
@@ -93,8 +96,8 @@ export class OwnMap<T> {
       state = await record.create(isPlain ? plain.name : suffixed.name);
     }
     if (state?.isComplete === true) return state.map === plain.name ? plain : suffixed;
-    const target = source.map(suffixed.name, { codec: bytes, keyType: 'any' });
-    await moveBucket({ source, name: plain.name, target, record, values: options }, state);
+    const target = source.map(names.suffixed, { codec: bytes, keyType: 'any' });
+    await moveBucket({ source, name: names.plain, target, record, values: options }, state);
     return suffixed;
   }
 }

@@ -219,3 +219,21 @@ test('an adapter rejects the record of a later release', async (t) => {
     code: 'RINGLET_FORMAT_NEWER',
   });
 });
+
+test('the move finds the values behind a wrapper that adds a prefix to each name', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 1, threads: 0, requestTimeoutMs: 30_000 });
+  const tenant = {
+    map: (name: string, given?: object) => cluster.map(`acme-${name}`, given),
+    bucket: (name: string, given?: object) => cluster.bucket(`acme-${name}`, given),
+    transaction: cluster.transaction.bind(cluster),
+  } as Source;
+  await new RingletStore(tenant, 'cache', { inMap: false }).set('k', '{"value":1}');
+  await new RingletLevel(tenant, 'users', { inMap: false }).put('k', 'v');
+  t.is(await new RingletStore(tenant, 'cache').get('k'), '{"value":1}');
+  t.is(await new RingletLevel(tenant, 'users').get('k'), 'v');
+  t.deepEqual(await cluster.maps(), [
+    'acme-cache: keyv',
+    'acme-ringlet adapters',
+    'acme-users: level',
+  ]);
+});
