@@ -22,6 +22,15 @@ export type MoveSource = Pick<MapStore, 'map' | 'transaction'> &
   Partial<BucketSource> &
   ReplicaSource;
 
+/** @throws {RingletError} RINGLET_OPTION_INVALID if `source` has buckets, but lacks a method that the move needs */
+export function checkMoveSource(source: Partial<MoveSource>): void {
+  if (source?.bucket === undefined) return;
+  if (typeof source.map === 'function' && typeof source.transaction === 'function') return;
+  const problem = 'The adapter needs an object with the methods map() and transaction()';
+  const advice = 'Pass the cluster itself, or pass `inMap: false` to use a bucket.';
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+}
+
 type Listed = ListedKey<Uint8Array>;
 
 /** Describes the values that an adapter has stored in a bucket. */

@@ -10,7 +10,7 @@ import { TTL_MS_MAX } from '../core/config/durations.ts';
 import { indefinite, isRingletError, RingletError, typeName } from '../core/errors.ts';
 import type { BucketSource, MapStore } from '../index.ts';
 import { startSideEffect } from '../maps/api/internal.ts';
-import type { MoveSource } from './bucket-move.ts';
+import { checkMoveSource, type MoveSource } from './bucket-move.ts';
 import { foreignValuesError, hasForeignValue } from './foreign-values.ts';
 import {
   formOf,
@@ -107,6 +107,7 @@ export class RingletStore {
     });
     this.isExclusive = checkBoolean('exclusive', exclusive ?? false);
     const isInMap = checkBoolean('inMap', inMap ?? true);
+    if (inMap == null) checkMoveSource(source);
     if (typeof (isInMap ? source?.map : source?.bucket) !== 'function') {
       throw invalidOption(
         'cluster',

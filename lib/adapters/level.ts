@@ -13,7 +13,7 @@ import { binaryStringOf } from '../core/base/bytes.ts';
 import { checkBoolean, invalidOption } from '../core/base/check.ts';
 import type { BucketSource, MapStore } from '../index.ts';
 import { startWrite } from '../maps/api/internal.ts';
-import type { MoveSource } from './bucket-move.ts';
+import { checkMoveSource, type MoveSource } from './bucket-move.ts';
 import {
   entriesInBucket,
   entriesInMap,
@@ -86,6 +86,7 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
     const source = cluster as BucketSource & MoveSource;
     const { inMap, ...levelOptions } = options ?? {};
     const isInMap = checkBoolean('inMap', inMap ?? true);
+    if (isInMap) checkMoveSource(source);
     if (typeof (isInMap ? source?.map : source?.bucket) !== 'function') {
       const expected = `a cluster or store with ${isInMap ? 'maps' : 'buckets'}`;
       throw invalidOption('cluster', cluster, expected);

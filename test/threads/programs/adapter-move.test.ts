@@ -237,3 +237,14 @@ test('the move finds the values behind a wrapper that adds a prefix to each name
     'acme-users: level',
   ]);
 });
+
+test('an adapter rejects a wrapper that lacks a method which the move needs', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 1, threads: 0, requestTimeoutMs: 30_000 });
+  const bucket = cluster.bucket.bind(cluster);
+  const rejection = { code: 'RINGLET_OPTION_INVALID', message: /transaction\(\).*inMap: false/ };
+  for (const wrapper of [{ bucket }, { bucket, map: cluster.map.bind(cluster) }]) {
+    t.throws(() => new RingletStore(wrapper, 'cache'), rejection);
+    t.throws(() => new RingletLevel(wrapper, 'users'), rejection);
+    t.true(await new RingletStore(wrapper, 'cache', { inMap: false }).set('k', 'v'));
+  }
+});
