@@ -70,7 +70,7 @@ const IGNORED_SELECTIONS = ['prefix', 'start', 'end', 'key'];
  * const users = new RingletLevel<string, User>(cluster, 'users', { valueEncoding: 'json' });
  */
 export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Array, K, V> {
-  private readonly entries: LevelEntries;
+  private readonly levelEntries: LevelEntries;
 
   /**
    * Creates a database whose entries are stored under `name`.
@@ -93,7 +93,7 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
     }
     const entries = isInMap ? entriesInMap(source, name) : entriesInBucket(source, name);
     super({ encodings: { view: true }, has: true, implicitSnapshots: false }, levelOptions);
-    this.entries = entries;
+    this.levelEntries = entries;
   }
 
   /**
@@ -118,17 +118,17 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
 
   /** Implements `get()` for `abstract-level`. */
   protected async _get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.entries.get(storedKey(key));
+    return this.levelEntries.get(storedKey(key));
   }
 
   /** Implements `getMany()` for `abstract-level`. */
   protected async _getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    return this.entries.getMany(keys.map(storedKey));
+    return this.levelEntries.getMany(keys.map(storedKey));
   }
 
   /** Implements `has()` for `abstract-level`. */
   protected async _has(key: Uint8Array): Promise<boolean> {
-    return this.entries.has(storedKey(key));
+    return this.levelEntries.has(storedKey(key));
   }
 
   /** Implements `hasMany()` for `abstract-level`. */
@@ -138,12 +138,12 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
 
   /** Implements `put()` for `abstract-level`. */
   protected async _put(key: Uint8Array, value: Uint8Array): Promise<void> {
-    await this.entries.write([storedKey(key), value]);
+    await this.levelEntries.write([storedKey(key), value]);
   }
 
   /** Implements `del()` for `abstract-level`. */
   protected async _del(key: Uint8Array): Promise<void> {
-    await this.entries.write([storedKey(key), undefined]);
+    await this.levelEntries.write([storedKey(key), undefined]);
   }
 
   /**
@@ -158,19 +158,19 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
         operation.type === 'put' ? operation.value : undefined,
       ],
     );
-    if (writes.length > 0) await this.entries.writeAll(writes);
+    if (writes.length > 0) await this.levelEntries.writeAll(writes);
   }
 
   /** Implements `clear()` for `abstract-level`. */
   protected async _clear(options: LevelRange): Promise<void> {
-    await this.entries.clear(storedRange(options));
+    await this.levelEntries.clear(storedRange(options));
   }
 
   /** Implements `iterator()` for `abstract-level`. */
   protected _iterator(
     options: AbstractIteratorOptions<K, V> & LevelRange,
   ): AbstractIterator<this, K, V> {
-    return new RingletIterator<this, K, V>(this, options, this.entries);
+    return new RingletIterator<this, K, V>(this, options, this.levelEntries);
   }
 }
 

@@ -326,3 +326,14 @@ test('abstract-level: a batch with an invalid key writes nothing', async (t) => 
   t.true(error?.definite);
   t.deepEqual(await level.keys().all(), []);
 });
+
+test('abstract-level: a subclass can have the method `entries`', async (t) => {
+  class Users extends RingletLevel {
+    entries(): Promise<[string, string][]> {
+      return this.iterator().all();
+    }
+  }
+  const users = new Users(cluster, 'subclassed');
+  await users.put('ann', 'Ann');
+  t.deepEqual(await users.entries(), [['ann', 'Ann']]);
+});
