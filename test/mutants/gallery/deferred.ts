@@ -213,4 +213,16 @@ export const deferredMutants: readonly Mutant[] = [
     'small values for a partition with stalled disks',
     [deferred, 'if (this.waiters.get(partition) !== waiters) return;', 'return;'],
   ),
+  detectedIn('threads/shared/deferred-writes')(
+    'failed-comparison-is-repeated',
+    'a worker thread reads all intents for each page while one partition is unavailable',
+    'compare the intents',
+    ['workers/transport/remote-overlay.ts', 'part.hasFailed = true;', 'known = null;'],
+  ),
+  detectedIn('sim/reads/deferred-writes')(
+    'cut-off-copy-awaits-replay',
+    'a read of a single copy on the minority side waits for the replay',
+    'a single copy on the minority side',
+    ['lib/maps/sequencer/recovery/overlay-source.ts', 'client.isCutOff?.(given) === true', 'false'],
+  ),
 ];

@@ -31,7 +31,7 @@ import { callsOfSockets, RequestTap } from './request-tap.ts';
 import { Services } from './services.ts';
 
 const ADVICE =
-  'A simulation cannot repeat that real I/O. It provides DynamoDB and Redis, so replace anything else with a mock that setup() starts.';
+  'A simulation cannot repeat that real I/O. It provides DynamoDB and Redis, so replace anything else with a mock that setup() starts. Write files synchronously.';
 
 export class ApplicationIo {
   readonly network: VirtualNetwork;
