@@ -123,6 +123,8 @@ test('the move finds the writes that only one replica node has while another nod
   const keys = await writeHints(cluster);
   await cluster.node('a').kill();
   await cluster.network.heal();
+  // Node b has the only reachable copies, and replies last, so a majority of the others can miss them.
+  for (const id of ['c', 'd', 'e']) await cluster.network.link('b', id).set({ latencyMs: 20 });
   t.deepEqual(await new RingletLevel(cluster, 'hinted').keys().all(), keys);
 });
 
