@@ -62,6 +62,7 @@ test.serial('deletes, TTLs, clear and drop are not mistaken for lost writes', as
       set: on((cluster, key, random) => cluster.map('m').set(key, 1, { ttlMs: random.pick([50, 1e6]) })),
       remove: on((cluster, key, random) => random.chance(0.8) ? cluster.map('m').delete(key) : cluster.map('m')[random.pick(['clear', 'drop'])]()),
       put: on((cluster, key, random) => cluster.bucket('b', { codec: string, replication: { strict: true } }).set(key, 'v', { ttlMs: random.pick([50, 1e6]) })),
+      get: on((cluster, key) => cluster.bucket('b', { codec: string, replication: { strict: true } }).get(key)),
       erase: on((cluster, key) => cluster.bucket('b', { replication: { strict: true } }).delete(key)),
       last: on((cluster, key) => cluster.bucket('l', { codec: string, lastWriterWins: true }).put(key, 'v')),
     } };`,
