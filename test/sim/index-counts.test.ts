@@ -193,7 +193,8 @@ test('a failed entry write has no effect if it arrives after the repair', async 
 test('a slow removal does not hide the failure of a later write', async (t) => {
   const { cluster, map, process, failing, total } = await open();
   process.delays.answer = (key) => (key.startsWith(ENTRIES) ? 100 : 0);
-  await cluster.settle(map.delete('a'));
+  // A bulk call does not defer its removals, so the entry stays pending until the reply arrives.
+  await cluster.settle(map.clear({ prefix: 'a' }));
   process.delays.answer = () => 0;
   await failing(ITEMS, () => map.set('a', { v: 1 }));
   t.is(await total(), 2);

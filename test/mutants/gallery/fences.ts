@@ -376,7 +376,7 @@ const destroying: readonly Mutant[] = [
   voided(
     'sweep-ignores-failed-rewrite',
     'the sweep passes a key whose rewrite is on a minority',
-    'compared again after a rewrite has failed during a repair',
+    'compared again after a rewrite has failed in the background',
     [inDoubt, 'rewrites.hasFailedSince(partition, count)', 'count < 0'],
   ),
   voided(

@@ -214,7 +214,7 @@ for (const when of ['in the background', 'during a repair']) {
       const late = { kinds: ['ReplicaPut', 'SyncRoots'], from: [holder] } as const;
       void cluster.network.rule('late', late, { type: 'drop' });
       await cluster.settle(get);
-      await cluster.run(1000);
+      await cluster.run(6000);
       void cluster.network.heal();
       await cluster.settle(Promise.resolve(repair));
       t.deepEqual(await healAndDescribe(fixture), SWEPT, holder);
