@@ -140,3 +140,37 @@ test('a count of items is exact while the writes of a crashed process may be in 
   t.false(items.isSettled);
   t.is(await cluster.settle(count), 2);
 });
+
+for (const reader of ['count', 'snapshot'] as const) {
+  test(`a ${reader} sees one state while a large transaction stores its items`, async (t) => {
+    // The writes of a transaction of more than 1 MiB are not deferred.
+    const large = 'x'.repeat(2 ** 20);
+    for (const isReadFirst of [true, false]) {
+      await atEachMoment(async (interrupt, moment) => {
+        const { cluster, client, delays } = await open();
+        const map = cluster.map<unknown>('m');
+        delays.request = (key) => (isKey(key, 'c') ? 20 : 0);
+        const { scan } = client;
+        const delayed: Client['scan'] = (...request) =>
+          cluster.sleep(12).then(() => scan(...request));
+        Object.assign(client, { scan: delayed });
+        const getAll = () => cluster.snapshot((view) => view.map(map).getMany(['a', 'b', 'c']));
+        const count = async () =>
+          reader === 'count'
+            ? map.count()
+            : (await getAll()).filter((one) => one !== undefined).length;
+        const read = async () => t.is(await count(), 2, moment);
+        const rename = () =>
+          cluster.transaction(
+            [
+              [map, 'a'],
+              [map, 'c'],
+            ],
+            () => [undefined, large],
+          );
+        const [first, second] = isReadFirst ? [read, rename] : [rename, read];
+        t.is(await interrupt(cluster, first(), () => cluster.settle<unknown>(second())), 'ok');
+      }, 5);
+    }
+  });
+}

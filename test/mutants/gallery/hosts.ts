@@ -220,11 +220,4 @@ export const hostMutants: readonly Mutant[] = [
       '?? this.environment.client.scan(wanted, settings);',
     ],
   ),
-  sweptOnHost(
-    'sweep-meets-delete-in-doubt',
-    'after a crash, a range read shows a delete that only one replica has',
-    'I34',
-    calm,
-    [unsettledKeys, 'listsDisputed: true', 'listsDisputed: false'],
-  ),
 ];

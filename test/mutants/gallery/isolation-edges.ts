@@ -305,6 +305,8 @@ export const isolationEdgeMutants: readonly Mutant[] = [
     'a retry sees an item both before and after its expiry',
     'has counted an index entry',
     [session, ' && !this.mayMissEntryChange()'],
+    // The validation of the item would also prevent the bug in this test.
+    [session, 'this.addReadKey(version!.item.recordKey);', ';'],
   ),
   detectedIn('sim/isolation/one-state')(
     'absent-item-counts-as-older',

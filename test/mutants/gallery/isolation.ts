@@ -28,11 +28,7 @@ function byTest(title: string): Detector {
   return { checkers: ['test'], test: { file: 'test/sim/commit-order.test.ts', title } };
 }
 
-const renaming = byTest('while a transaction renames one');
-const movingItems: Detector = {
-  checkers: ['test'],
-  test: { file: 'test/sim/isolation/one-state.test.ts', title: 'see one state while items move' },
-};
+const largeCommit = byTest('while a large transaction stores its items');
 
 function mutant(
   id: string,
@@ -97,7 +93,7 @@ export const isolationMutants: readonly Mutant[] = [
     'add(version!.item);',
     ';',
   ]),
-  mutant('snapshot-includes-pending-write', 'a snapshot shows a write in flight', movingItems, [
+  mutant('snapshot-includes-pending-write', 'a snapshot shows a write in flight', largeCommit, [
     history,
     '.find(isEffective)',
     '.find((one) => isEffective(one) && one.endedAt !== Infinity)',
@@ -149,13 +145,13 @@ export const isolationMutants: readonly Mutant[] = [
   mutant(
     'item-count-includes-pending-writes',
     'a count shows a part of a transaction in flight',
-    renaming,
+    largeCommit,
     [history, 'of this.tracker.pendingCommits)', 'of [])'],
   ),
   mutant(
     'item-count-includes-later-writes',
     'a count shows some of the writes that overlap it',
-    renaming,
+    largeCommit,
     [
       overrides,
       'this.history.changesIn(this.reader, { from, to })',
