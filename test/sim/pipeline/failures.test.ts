@@ -202,6 +202,7 @@ pipelineTest(
       );
     const [first, second, third] = await inOrder(increment, increment, doomed);
     t.deepEqual([first, second], [1, 2]);
+    t.is(fixture.sharedCommits.length, 0);
     t.regex(String(third), /failed|in doubt/);
   },
 );

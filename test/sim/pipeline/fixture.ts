@@ -37,7 +37,9 @@ export function outcomesOf(calls: readonly Promise<unknown>[]): Promise<unknown[
 
 /** In the map `numbers`, the items `a`, `b` and `c` are 0, and `a` and `b` are hot. */
 export async function openPipeline(tuning: Tuning) {
-  const tuned = openTuned({ ...tuning });
+  /** The number of items in each commit that several changes have shared. */
+  const sharedCommits: number[] = [];
+  const tuned = openTuned({ ...tuning, onSharedCommit: (count) => sharedCommits.push(count) });
   const { cluster, numbers } = tuned;
   const environment = Reflect.get(cluster, 'mapEnvironment') as MapEnvironment & { client: Client };
   const { client, time } = environment;
@@ -86,6 +88,7 @@ export async function openPipeline(tuning: Tuning) {
     await reset();
   });
   seen.length = 0;
+  sharedCommits.length = 0;
   Object.assign(client, { startPut: slowPut });
   return {
     ...tuned,
@@ -93,6 +96,7 @@ export async function openPipeline(tuning: Tuning) {
     time,
     sent,
     seen,
+    sharedCommits,
     inTransaction,
     increment,
     increments: (count: number) => upTo(count).map(() => increment()),
