@@ -23,7 +23,7 @@ import {
   runnerChecks,
   typeCheck,
 } from './checks.ts';
-import { installPackage, obtainTarball } from './packed.ts';
+import { createConsumer, installPackage, obtainTarball } from './packed.ts';
 import { createRun, type Run } from './run.ts';
 
 const usage = `Usage: npm run verify -- package [--node 22,24,26] [--no-git]
@@ -96,8 +96,7 @@ async function checkPackage(folder: string, versions: readonly string[]): Promis
  */
 async function checkGitInstall(folder: string): Promise<boolean> {
   console.log('Installation from a git URL');
-  fs.mkdirSync(folder);
-  fs.writeFileSync(path.join(folder, 'package.json'), '{ "name": "from-git", "private": true }\n');
+  createConsumer(folder);
   const install: PackageCheck = {
     title: 'npm install',
     advice: 'Check the `prepare` script in package.json. This check sees only committed files.',

@@ -101,7 +101,7 @@ export async function unpackPackage(tarball: string, folder: string, run: Run): 
   }
 }
 
-function createConsumer(folder: string): void {
+export function createConsumer(folder: string): void {
   fs.cpSync(consumerSources, folder, { recursive: true });
   fs.writeFileSync(path.join(folder, 'package.json'), '{ "name": "consumer", "private": true }\n');
 }

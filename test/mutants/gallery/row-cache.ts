@@ -82,8 +82,8 @@ const writeMutants = [
   ]),
   mutant(
     'get-ignores-an-unfinished-transaction',
-    'a get returns an item that a visible transaction has not reached yet',
-    onCluster('the old value of an unfinished transaction'),
+    'a get returns a write that is not committed yet, so a later snapshot misses it',
+    byTest({ file: 'test/sim/commit-order.test.ts', title: 'a write that a get has returned' }),
     [
       'lib/maps/sequencer/reads/linearizable-reads.ts',
       '!recovery.isDone || unfinished.has(recordKey)',
