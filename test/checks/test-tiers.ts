@@ -11,8 +11,8 @@ const fastDirectories = words(
 );
 
 /** `npm test` gives a file in `fastDirectories` this much CPU time, and any file more for each mutant that it detects. */
-const QUICK_SECONDS_MAX = 0.4;
-const SECONDS_PER_MUTANT = 0.7;
+const QUICK_SECONDS_MAX = 0.3;
+const SECONDS_PER_MUTANT = 0.12;
 
 /** The exceptions in `fastDirectories`, which rotate. */
 export const slowFiles = words(`
