@@ -178,7 +178,7 @@ test('each tier stays within its CPU time, even if every file changes', (t) => {
     return totalSecondsOf([...inTier('ci'), ...rotation, ...affected]) / 60;
   };
   const advice = 'Measure new checks with --save-durations, or move checks to a later tier.';
-  t.true(totalSecondsOf(inTier('quick')) / 60 < 6, advice);
+  t.true(totalSecondsOf(inTier('quick')) / 60 < 4.5, advice);
   t.true(minutesOf(files.filter((file) => file.startsWith('lib/maps/api/'))) < 55, advice);
   t.true(minutesOf(files) < 90, advice);
 });
