@@ -18,7 +18,8 @@ const SECONDS_PER_MUTANT = 0.12;
 export const slowFiles = words(`
   package/package paper/section-4-8-membership property/ring/ring-history
   property/store/write-buffer sim/browser sim/more-copies sim/set stores/dynalite
-  stores/partial-transactions stores/table unit/inspect/inspect
+  stores/partial-transactions stores/table unit/bench/account unit/checks/runner
+  unit/inspect/inspect
 `);
 
 /** These files start threads or processes, so they rotate. */
