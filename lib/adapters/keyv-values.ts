@@ -2,7 +2,9 @@
 
 import { isUtf8 } from 'node:buffer';
 import { clockOfBucket } from '../buckets/internal.ts';
+import { show } from '../core/base/check.ts';
 import { string } from '../core/base/codecs.ts';
+import { suspiciousCall } from '../core/base/suspicious-call.ts';
 import type { Clock } from '../core/base/yielding-calls.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { BucketSource, ClusterMap, MapKey, MapStore } from '../index.ts';
@@ -74,21 +76,35 @@ function valuesInMap(name: string, time: Clock, use: OwnMap<string>['use']): Key
   };
 }
 
-/** Text counts as Keyv's, because compression and encryption produce it. */
+/**
+ * Returns true if a table's map has the values of an earlier release's adapter. In a table that such a release
+ * has created, text counts as Keyv's, because compression and encryption produce it. Other values there can
+ * be the application's or a custom serializer's, so the user must decide.
+ *
+ * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
+ */
 async function hasKeyvValues(map: ClusterMap<string, MapKey>): Promise<boolean> {
+  const forms = await sampleForms(map);
+  if (forms.has('envelope')) return true;
+  if (environmentOf(map).isUpgradedTable !== true || forms.size === 0) return false;
+  if (forms.has('text')) return true;
+  const problem = `The Keyv adapter cannot tell whether the values of the map ${show(map.name)} are its own from an earlier release, or those of the application`;
+  const advice =
+    'If Keyv has written to that map, pass `inMap: true` to RingletStore. Otherwise, give the adapter another name.';
+  throw suspiciousCall(problem, advice);
+}
+
+/** Returns the forms of a map's first values, up to one that Keyv cannot have written. */
+async function sampleForms(map: ClusterMap<string, MapKey>): Promise<Set<ValueForm | 'other'>> {
+  const forms = new Set<ValueForm | 'other'>();
   try {
-    for await (const value of map.values({ limit: SAMPLE_COUNT })) {
-      const form = formOf(value);
-      if (form === 'envelope' || form === 'text') return true;
-    }
+    for await (const value of map.values({ limit: SAMPLE_COUNT })) forms.add(formOf(value));
   } catch (error) {
-    if (
-      !isRingletError(error, 'RINGLET_VALUE_UNREADABLE') &&
-      !isRingletError(error, 'RINGLET_KEY_TYPE')
-    )
-      throw error;
+    const codes = ['RINGLET_VALUE_UNREADABLE', 'RINGLET_KEY_TYPE'] as const;
+    if (!codes.some((code) => isRingletError(error, code))) throw error;
+    forms.add('other');
   }
-  return false;
+  return forms;
 }
 
 export function valuesInBucket(cluster: BucketSource, name: string): KeyvValues {

@@ -18,9 +18,9 @@
  * Format 2 added archived tombstones, `g`, and the prefix of a queue's map records
  * (`map-catalog.ts`). Format 3 added `failure` and `isImported` to index definitions. Format 4 added unique
  * indexes, with their claim records (`claim-records.ts`) and another prefix of map records. Format 5 added
- * folded and partial indexes, again with a prefix. Format 6 added `cursorKey` to the settings, and the entries
- * for paths through arrays, again with a prefix. A table of an earlier format is valid as it is, and the first
- * store that may write to it raises its format.
+ * folded and partial indexes, again with a prefix. Format 6 added `cursorKey` and `isUpgraded` to the settings,
+ * and the entries for paths through arrays, again with a prefix. A table of an earlier format is valid as it is,
+ * and the first store that may write to it raises its format.
  *
  * Any change to this format, or to the hash that assigns partitions, must raise
  * {@link FORMAT_VERSION}.

@@ -35,6 +35,8 @@ export interface TableSettings {
 interface StoredSettings extends TableSettings {
   /** The secret key of the table's cursors, or `null` if the table has an earlier format. */
   readonly cursorKey: string | null;
+  /** True if the table was created with an earlier format than 6. */
+  readonly isUpgraded: boolean;
 }
 
 /** The stored settings, and what is known about the server. */
@@ -84,7 +86,7 @@ export async function setUpTable(setup: Setup, wanted: TableSettings): Promise<O
  * Raises a table to the current format, which earlier releases reject, and returns its key. The result is `null` if
  * the write fails, because a client that may only read must still open the table.
  */
-async function upgrade(setup: Setup, settings: TableSettings): Promise<string | null> {
+async function upgrade(setup: Setup, settings: StoredSettings): Promise<string | null> {
   const { requests, nextCall } = setup;
   const Item = settingsItemOf(settings, newCursorKey());
   const put = new PutItemCommand({
@@ -105,11 +107,12 @@ export async function readCursorKey(requests: TableRequests, call: Call): Promis
 }
 
 function settingsItemOf(
-  { partitions, indexDelayMs }: TableSettings,
+  { partitions, indexDelayMs, isUpgraded }: TableSettings & Partial<StoredSettings>,
   cursorKey: string,
 ): Attributes {
   const numbers = Object.entries({ format: FORMAT_VERSION, partitions, indexDelayMs });
   const own = Object.fromEntries(numbers.map(([name, value]) => [name, { N: String(value) }]));
+  if (isUpgraded === true) Object.assign(own, { isUpgraded: { BOOL: true } });
   return { ...SETTINGS_KEY, ...own, cursorKey: { S: cursorKey } };
 }
 
@@ -191,6 +194,7 @@ async function readSettings({ requests, nextCall }: Setup): Promise<StoredSettin
     partitions: Number(Item.partitions?.N),
     indexDelayMs: Number(Item.indexDelayMs?.N),
     cursorKey: Item.cursorKey?.S ?? null,
+    isUpgraded: Number(Item.format.N) < 6 || Item.isUpgraded?.BOOL === true,
   };
 }
 

@@ -380,6 +380,7 @@ export class TableStore extends MapAccess implements MapStore {
       reads,
       limits,
       isTable: true,
+      isUpgradedTable: kept.isUpgraded,
       bulkWindow: TABLE_WINDOW,
       transactionItemCountMax,
       queues,

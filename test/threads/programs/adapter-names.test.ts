@@ -189,6 +189,19 @@ test('on a table, Keyv keeps using the map in which it has stored values before'
   await t.throwsAsync(open().clear(), suspicious);
 });
 
+test('on a new table, Keyv leaves a map of the application with its name alone', async (t) => {
+  const texts = table.map('texts', { codec: string });
+  const objects = table.map('objects');
+  await Promise.all([texts.set('a', 'text'), objects.set('a', { price: 1 })]);
+  for (const { name } of [texts, objects]) {
+    const cache = new Keyv({ store: new RingletStore(table, name) });
+    t.is(await cache.get('a'), undefined);
+    await cache.set('a', 2);
+    t.is(await cache.get('a'), 2);
+  }
+  t.deepEqual([await texts.get('a'), await objects.get('a')], ['text', { price: 1 }]);
+});
+
 test('suspicious job options add no job', async (t) => {
   t.throws(() => new JobQueue(cluster, 'unlimited', { rateMs: 1000 }), suspicious);
   const queue = new JobQueue(cluster, 'reports');

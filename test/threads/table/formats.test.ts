@@ -1,6 +1,7 @@
 /** Tests that archived tables of all formats open, and are raised to the current one. */
 import { GetItemCommand, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
 import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { RingletStore } from '../../../lib/adapters/keyv.ts';
 import { FORMAT_VERSION, SETTINGS_KEY } from '../../../lib/dynamodb/maps/table-format.ts';
 import { indexesOf } from '../../../lib/maps/api/internal.ts';
 import { readText } from '../../helpers/project/project-files.ts';
@@ -61,6 +62,25 @@ for (let format = 1; format <= FORMAT_VERSION; format++) {
     t.is(await formatOf(TableName), FORMAT_VERSION);
   });
 }
+
+test('in an earlier format, Keyv finds its values or rejects a map that may have them', async (t) => {
+  const values = { envelope: '{"value":1}', compressed: 'H4sI', custom: '{"json":{"value":1}}' };
+  {
+    await using store = await openArchive('keyv', 5);
+    for (const [name, value] of Object.entries(values))
+      await new RingletStore(store, name, { inMap: true }).set('k', value);
+  }
+  // The first store has raised the format.
+  await using store = await storeOn(server, 'keyv', { indexDelayMs: undefined });
+  t.is(await new RingletStore(store, 'envelope').get('k'), values.envelope);
+  t.is(await new RingletStore(store, 'compressed').get('k'), values.compressed);
+  const rejection = { code: 'RINGLET_SUSPICIOUS_CALL', message: /"custom".*inMap: true/ };
+  await t.throwsAsync(new RingletStore(store, 'custom').get('k'), rejection);
+  await t.throwsAsync(new RingletStore(store, 'custom').set('k', '{"json":{}}'), rejection);
+  t.is(await new RingletStore(store, 'custom', { inMap: true }).get('k'), values.custom);
+  t.true(await new RingletStore(store, 'empty').set('k', values.custom));
+  t.is(await store.map('empty').count(), 0);
+});
 
 test('a table of format 2 keeps its jobs', async (t) => {
   await using store = await openArchive('raised', 2);

@@ -43,6 +43,8 @@ export interface MapServices {
   readonly limits: Limits;
   /** True for a DynamoDB table, which has lower limits than a cluster. @default false */
   readonly isTable?: boolean;
+  /** True for a table that a release up to 0.11.0 has created. @default false */
+  readonly isUpgradedTable?: boolean;
   /** The recommended maximum number of items in one transaction. @default 256 */
   readonly transactionItemCountMax?: number;
   /** The limits of a bulk write. @default derived from `limits` */
