@@ -81,7 +81,7 @@ const writeMutants = [
     'if (written === items[0]) this.notifyBegin(written.location, null, commit, written);',
   ]),
   mutant(
-    'get-ignores-an-unfinished-transaction',
+    'get-returns-uncommitted-write',
     'a get returns a write that is not committed yet, so a later snapshot misses it',
     byTest({ file: 'test/sim/commit-order.test.ts', title: 'a write that a get has returned' }),
     [

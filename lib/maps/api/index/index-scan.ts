@@ -15,7 +15,7 @@ import { mapList } from '../../../core/base/map-list.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 import { locateEntries, splitEntry } from '../../contract/format/entry-keys.ts';
 import { failureError, failureOf } from '../../contract/format/index-failure.ts';
-import type { Item, ItemLocation } from '../../contract/format/item.ts';
+import { type Item, type ItemLocation, UNREAD_ITEM } from '../../contract/format/item.ts';
 import type { MapIndex } from '../../contract/format/map-index.ts';
 import type { LocalIndexer } from '../../contract/format/value-indexer.ts';
 import type { ReadWindow } from '../../contract/reads/read-window.ts';
@@ -29,9 +29,6 @@ export interface DecodedValue {
   readonly value: unknown;
   readonly entries: readonly string[];
 }
-
-/** Stands for an item that a listing of keys has not read. */
-const UNREAD: Item = { itemVersion: 0, value: null, expiresMs: 0 };
 
 /** A window grows only with the values that are read, so a listing of keys checks its entries in groups of this size. */
 const TRUSTED_GROUP = { countMax: 1024 };
@@ -77,7 +74,7 @@ export interface IndexReading {
 /** Returns the result for an exact entry, without its item. */
 export function unreadRecordOf({ listed, location }: LocatedEntry): IndexedRecord {
   const { key: entryKey, expiresMs } = listed;
-  return { key: location.recordKey, item: UNREAD, decoded: null, entryKey, expiresMs };
+  return { key: location.recordKey, item: UNREAD_ITEM, decoded: null, entryKey, expiresMs };
 }
 
 /** Returns the result for an entry and its item, or `null` if the entry and all of its twins are stale. */

@@ -56,6 +56,9 @@ export interface FoundItem extends ItemWrite {
   readonly rewriteOf?: number;
 }
 
+/** Stands for an item that a listing has not read, because it does not need the value. */
+export const UNREAD_ITEM: Item = { itemVersion: 0, value: null, expiresMs: 0 };
+
 /** The state of a key that has never been written. */
 export const NO_ITEM: FoundItem = Object.freeze({
   sequenceNumber: 0,

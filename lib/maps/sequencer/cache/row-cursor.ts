@@ -8,7 +8,7 @@
 import type { Scan } from '../../../client/scans/scan.ts';
 import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
-import type { Item, ItemLocation } from '../../contract/format/item.ts';
+import { type ItemLocation, UNREAD_ITEM } from '../../contract/format/item.ts';
 import type { ListedRow } from '../../contract/store/item-reads.ts';
 import type { WriteTracker } from '../tracking/write-tracker.ts';
 import type { EmptyRanges } from './empty-ranges.ts';
@@ -16,9 +16,6 @@ import { COMPLETE, KNOWN, LISTED, NO_PARTITION, type Rows, STATE_MASK, USED } fr
 
 /** Only the first rows of a scan are protected from eviction, so that a full scan protects few. */
 const USED_COUNT_MAX = 1024;
-
-/** Stands for the item of a row whose value the scan does not need. */
-const UNREAD: Item = { itemVersion: 0, value: null, expiresMs: 0 };
 
 export class RowCursor {
   /** True once the cursor has reached the end of its range. */
@@ -80,7 +77,7 @@ export class RowCursor {
       return null;
     }
     const item = scan.keysOnly
-      ? UNREAD
+      ? UNREAD_ITEM
       : {
           itemVersion: table.sequenceNumberOf(position),
           value: table.copyValue(position),
