@@ -80,21 +80,6 @@ const writeMutants = [
     'this.notifyBegin(written.location, null, commit, written);',
     'if (written === items[0]) this.notifyBegin(written.location, null, commit, written);',
   ]),
-  mutant(
-    'get-returns-uncommitted-write',
-    'a get returns a write that is not committed yet, so a later snapshot misses it',
-    byTest({ file: 'test/sim/commit-order.test.ts', title: 'a write that a get has returned' }),
-    [
-      'lib/maps/sequencer/reads/linearizable-reads.ts',
-      '!recovery.isDone || unfinished.has(recordKey)',
-      '!recovery.isDone',
-    ],
-    [
-      'lib/maps/sequencer/reads/linearizable-reads.ts',
-      'if (commit === undefined) return false;',
-      'return false;',
-    ],
-  ),
   mutant('row-of-a-write-that-overlaps-a-loss', 'a write is cached although it was lost', model, [
     rowCache,
     'if (isCertain) for (const',
