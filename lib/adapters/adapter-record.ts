@@ -5,7 +5,7 @@
  * Invariant: a record changes only together with the values that it reports as moved, and never once it
  * is complete.
  */
-import { RingletError } from '../core/errors.ts';
+import { isRingletError, RingletError } from '../core/errors.ts';
 import type { ClusterMap, ItemOf, MapKey, MapStore, ValueWithExpiry } from '../index.ts';
 
 const RECORDS_MAP = 'ringlet adapters';
@@ -46,10 +46,18 @@ export class AdapterRecord {
     throw new RingletError('RINGLET_FORMAT_NEWER', problem, { advice });
   }
 
-  /** Stores a complete record unless another process was faster, and returns the record that applies. */
+  /**
+   * Stores a complete record unless another process was faster, and returns the record that applies. A client that
+   * may only read a table uses the record without storing it.
+   */
   async create(map: string): Promise<AdapterState> {
     const own = { format: FORMAT, map, isComplete: true };
-    return (await this.records.add(this.key, own)) ? own : ((await this.read()) ?? own);
+    try {
+      if (await this.records.add(this.key, own)) return own;
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_TABLE')) throw error;
+    }
+    return (await this.read()) ?? own;
   }
 
   /**

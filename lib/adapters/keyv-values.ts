@@ -5,6 +5,7 @@ import { clockOfBucket } from '../buckets/internal.ts';
 import { show } from '../core/base/check.ts';
 import { string } from '../core/base/codecs.ts';
 import { suspiciousCall } from '../core/base/suspicious-call.ts';
+import { warnOnce } from '../core/base/warn-once.ts';
 import type { Clock } from '../core/base/yielding-calls.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { BucketSource, ClusterMap, MapKey, MapStore } from '../index.ts';
@@ -48,7 +49,7 @@ export function valuesInOwnMap(source: MoveSource, name: string, isExclusive: bo
     mayBeOwn: ({ key, lastWriterWins, siblings }) =>
       typeof key === 'string' && lastWriterWins && isUtf8(siblings[0]!.value),
     isRecognized: ({ siblings }) => formOf(decoder.decode(siblings[0]!.value)) === 'envelope',
-    isUsed: async (map) => isExclusive || (await hasKeyvValues(map)),
+    isUsed: (map) => hasKeyvValues(map, isExclusive),
   });
   return valuesInMap(name, environmentOf(own.suffixed).time, (call) => own.use(call));
 }
@@ -77,20 +78,29 @@ function valuesInMap(name: string, time: Clock, use: OwnMap<string>['use']): Key
 }
 
 /**
- * Returns true if a table's map has the values of an earlier release's adapter. In a table that such a release
- * has created, text counts as Keyv's, because compression and encryption produce it. Other values there can
- * be the application's or a custom serializer's, so the user must decide.
+ * Returns true if a table's map has the values that the adapter of an earlier release has stored there. Compression,
+ * encryption and custom serializers produce values that can also be the application's, so the user must then decide.
+ *
+ * A table that was not upgraded has such values only if they were imported. If its map has anything but Keyv's
+ * default form or text, it belongs to the application, and the adapter is a cache in front of it.
  *
  * @throws {RingletError} RINGLET_SUSPICIOUS_CALL
  */
-async function hasKeyvValues(map: ClusterMap<string, MapKey>): Promise<boolean> {
+async function hasKeyvValues(
+  map: ClusterMap<string, MapKey>,
+  isExclusive: boolean,
+): Promise<boolean> {
   const forms = await sampleForms(map);
-  if (forms.has('envelope')) return true;
-  if (environmentOf(map).isUpgradedTable !== true || forms.size === 0) return false;
-  if (forms.has('text')) return true;
+  if (forms.size === 0) return false;
+  const isForeign = forms.has('json') || forms.has('other');
+  if (environmentOf(map).isUpgradedTable === true) {
+    if (isExclusive || !(isForeign || forms.has('text'))) return true;
+  } else if (isForeign && !isExclusive) return false;
   const problem = `The Keyv adapter cannot tell whether the values of the map ${show(map.name)} are its own from an earlier release, or those of the application`;
   const advice =
     'If Keyv has written to that map, pass `inMap: true` to RingletStore. Otherwise, give the adapter another name.';
+  // Keyv 5 discards the error of a `get` with compression.
+  warnOnce('RINGLET_SUSPICIOUS_CALL', `${problem}. ${advice}`);
   throw suspiciousCall(problem, advice);
 }
 

@@ -178,28 +178,29 @@ test('Keyv clears opaque values after a restart, except in a map that may be sha
   }
 });
 
-test('on a table, Keyv keeps using the map in which it has stored values before', async (t) => {
-  await new Keyv({ store: new RingletStore(table, 'earlier', { inMap: true }) }).set('a', 1);
-  const open = (): Keyv => new Keyv({ store: new RingletStore(table, 'earlier') });
-  t.is(await open().get('a'), 1);
-  await open().clear();
-  await open().set('b', 2);
-  t.deepEqual(await listOf(table.map('earlier').keys()), ['b']);
-  await table.map('earlier').set('price', { amount: 12 });
-  await t.throwsAsync(open().clear(), suspicious);
-});
-
-test('on a new table, Keyv leaves a map of the application with its name alone', async (t) => {
-  const texts = table.map('texts', { codec: string });
+test('on a new table, Keyv leaves a map with its name alone', async (t) => {
   const objects = table.map('objects');
-  await Promise.all([texts.set('a', 'text'), objects.set('a', { price: 1 })]);
-  for (const { name } of [texts, objects]) {
-    const cache = new Keyv({ store: new RingletStore(table, name) });
-    t.is(await cache.get('a'), undefined);
-    await cache.set('a', 2);
-    t.is(await cache.get('a'), 2);
+  await objects.setMany([
+    ['a', { price: 1 }],
+    ['b', { value: 1 }],
+  ]);
+  const cache = new Keyv({ store: new RingletStore(table, 'objects') });
+  t.is(await cache.get('a'), undefined);
+  await cache.set('a', 2);
+  t.deepEqual([await cache.get('a'), await objects.get('a')], [2, { price: 1 }]);
+
+  // These values can also be those of an adapter, after an import.
+  const ambiguous = [
+    ['texts', 'text', {}],
+    ['envelopes', '{"value":5}', {}],
+    ['declared', '{"price":1}', { exclusive: true }],
+  ] as const;
+  for (const [name, value, options] of ambiguous) {
+    const map = table.map(name, { codec: string });
+    await map.set('a', value);
+    await t.throwsAsync(new RingletStore(table, name, options).set('a', '{"value":2}'), suspicious);
+    t.is(await map.get('a'), value);
   }
-  t.deepEqual([await texts.get('a'), await objects.get('a')], ['text', { price: 1 }]);
 });
 
 test('suspicious job options add no job', async (t) => {

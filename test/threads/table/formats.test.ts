@@ -6,6 +6,7 @@ import { FORMAT_VERSION, SETTINGS_KEY } from '../../../lib/dynamodb/maps/table-f
 import { indexesOf } from '../../../lib/maps/api/internal.ts';
 import { readText } from '../../helpers/project/project-files.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import test from '../../helpers/runner/serial.ts';
 import { InterceptedClient, refusal } from '../../helpers/table/intercepted-client.ts';
 import { catalogRecordOf } from '../../helpers/table/table-contents.ts';
@@ -63,23 +64,55 @@ for (let format = 1; format <= FORMAT_VERSION; format++) {
   });
 }
 
-test('in an earlier format, Keyv finds its values or rejects a map that may have them', async (t) => {
-  const values = { envelope: '{"value":1}', compressed: 'H4sI', custom: '{"json":{"value":1}}' };
-  {
-    await using store = await openArchive('keyv', 5);
-    for (const [name, value] of Object.entries(values))
-      await new RingletStore(store, name, { inMap: true }).set('k', value);
-  }
-  // The first store has raised the format.
+const keyvValues = { envelope: '{"value":1}', compressed: 'H4sI', custom: '{"json":{"value":1}}' };
+
+/** Creates an upgraded table that has the values of three adapters, as release 0.11.0 stored them. */
+async function createKeyvTable(TableName: string): Promise<void> {
+  await using store = await openArchive(TableName, 5);
+  for (const [name, value] of Object.entries(keyvValues))
+    await new RingletStore(store, name, { inMap: true }).set('k', value);
+}
+
+function readOnlyClient() {
+  const reader = new InterceptedClient(server.url);
+  reader.intercept = async (operation, _body, send) =>
+    /^(?:Get|Query|Describe)/.test(operation) ? send() : refusal('AccessDeniedException', 'denied');
+  return reader.client;
+}
+
+test('in an upgraded table, Keyv keeps using the map of its values, also if it may only read', async (t) => {
+  await createKeyvTable('keyv');
+  await using reader = await storeOn(server, 'keyv', {
+    indexDelayMs: undefined,
+    client: readOnlyClient(),
+  });
+  t.is(await new RingletStore(reader, 'envelope').get('k'), keyvValues.envelope);
+
   await using store = await storeOn(server, 'keyv', { indexDelayMs: undefined });
-  t.is(await new RingletStore(store, 'envelope').get('k'), values.envelope);
-  t.is(await new RingletStore(store, 'compressed').get('k'), values.compressed);
-  const rejection = { code: 'RINGLET_SUSPICIOUS_CALL', message: /"custom".*inMap: true/ };
-  await t.throwsAsync(new RingletStore(store, 'custom').get('k'), rejection);
-  await t.throwsAsync(new RingletStore(store, 'custom').set('k', '{"json":{}}'), rejection);
-  t.is(await new RingletStore(store, 'custom', { inMap: true }).get('k'), values.custom);
-  t.true(await new RingletStore(store, 'empty').set('k', values.custom));
+  const open = (): RingletStore => new RingletStore(store, 'envelope');
+  t.is(await open().get('k'), keyvValues.envelope);
+  await open().clear();
+  await open().set('b', keyvValues.envelope);
+  t.deepEqual(await listOf(store.map('envelope').keys()), ['b']);
+  await store.map('envelope').set('price', { amount: 12 });
+  await t.throwsAsync(open().clear(), { code: 'RINGLET_SUSPICIOUS_CALL' });
+
+  await new RingletStore(store, 'empty').set('k', keyvValues.custom);
   t.is(await store.map('empty').count(), 0);
+});
+
+test('in an upgraded table, Keyv rejects a map whose values it does not recognize', async (t) => {
+  await createKeyvTable('opaque');
+  await using store = await storeOn(server, 'opaque', { indexDelayMs: undefined });
+  const rejection = { code: 'RINGLET_SUSPICIOUS_CALL', message: /inMap: true/ };
+  for (const name of ['compressed', 'custom'] as const) {
+    const warning = nextWarning(new RegExp(`${rejection.code} .*"${name}"`));
+    await t.throwsAsync(new RingletStore(store, name).get('k'), rejection);
+    t.regex((await warning)[0].message, rejection.message);
+    await t.throwsAsync(new RingletStore(store, name).set('k', 'other'), rejection);
+    for (const options of [{ inMap: true }, { exclusive: true }])
+      t.is(await new RingletStore(store, name, options).get('k'), keyvValues[name]);
+  }
 });
 
 test('a table of format 2 keeps its jobs', async (t) => {
@@ -160,10 +193,7 @@ test('a store that may only read pages through an earlier format, and later uses
   const { Item } = await client.send(new GetItemCommand({ TableName, Key: SETTINGS_KEY }));
   const { cursorKey: _, ...settings } = Item!;
   await client.send(new PutItemCommand({ TableName, Item: { ...settings, format: { N: '5' } } }));
-  const reader = new InterceptedClient(server.url);
-  reader.intercept = async (operation, _body, send) =>
-    /^(?:Get|Query|Describe)/.test(operation) ? send() : refusal('AccessDeniedException', 'denied');
-  await using store = await storeOn(server, TableName, { client: reader.client });
+  await using store = await storeOn(server, TableName, { client: readOnlyClient() });
   const map = store.map<number>('m');
   const query = { filter: (value: number) => value >= 1050, limit: 1 };
   // A plain cursor must not hold a rejected key, so the page does not end before its first match.
