@@ -21,9 +21,9 @@
  * 1. A node that has lost data stays in the rejoining state until it has learned the GC epochs,
  *    even across restarts.
  * 2. Requests wait at most {@link WAIT_MS_MAX}, because the other nodes may be gone permanently.
- *    The node then serves requests while it is rejoining, and keeps asking. This is the only case
- *    in which a deleted key can be resurrected: the node lost the delete, reached no member that
- *    knew of it, and received a write.
+ *    The node then adopts the epochs of the members that have replied, serves requests while it is
+ *    rejoining, and keeps asking. This is the only case in which a deleted key can be resurrected:
+ *    the node lost the delete, reached no member that knew of it, and received a write.
  */
 import type { ActorAddress, PartitionId, RequestId } from '../../lib/core/base/address.ts';
 import {
@@ -185,6 +185,7 @@ export class RejoinCheck {
         'rejoin: a node continues without the GC epochs of all peers',
         !this.hasWaited,
       );
+      if (!this.hasWaited) this.adoptEpochs(context, query.epochs);
       this.hasWaited = true;
     }
     if (nowMs - query.sentMs < (this.hasWaited ? SLOW_RESEND_MS : RESEND_MS)) return;
@@ -235,6 +236,7 @@ export class RejoinCheck {
     for (const [index, epoch] of message.epochs.entries()) {
       query.epochs[index] = Math.max(query.epochs[index]!, epoch);
     }
+    if (this.hasWaited) this.adoptEpochs(context, query.epochs);
     this.endIfAllAreRejoining(context, query);
   }
 
@@ -250,16 +252,19 @@ export class RejoinCheck {
    * recovery from a data loss (rejoining).
    */
   private applyEpochs(context: Context, epochs: readonly CollectionEpoch[]): void {
-    const { metadata, replica } = this.options;
-    const areSaved = replica.observeEpochs(
-      context,
-      epochs.map((epoch, index) => [index as PartitionId, epoch]),
-    );
     // If the disk is full, the node remains in the rejoining state and asks again.
-    if (!areSaved || !metadata.finishRejoining()) return;
+    if (!this.adoptEpochs(context, epochs) || !this.options.metadata.finishRejoining()) return;
     context.probe.sometimes('rejoin: a node recovers its GC epochs', true);
     this.query = null;
     this.hasWaited = false;
     this.updateWaiting(context);
+  }
+
+  /** Discards the records that these epochs have outdated. Returns false if the disk is full. */
+  private adoptEpochs(context: Context, epochs: readonly CollectionEpoch[]): boolean {
+    return this.options.replica.observeEpochs(
+      context,
+      epochs.map((epoch, index) => [index as PartitionId, epoch]),
+    );
   }
 }

@@ -303,6 +303,19 @@ export const storeMutants: readonly Mutant[] = [
     scenario: 'files/restored-folder',
   },
   {
+    id: 'rejoin-ignores-rejoining-peers',
+    bug: 'a node that stops waiting for GC epochs ignores those of other rejoining members, and resurrects a value',
+    checkers: ['scenario'],
+    changes: [
+      {
+        file: recall,
+        replace: 'if (!this.hasWaited) this.adoptEpochs(context, query.epochs);',
+        by: '',
+      },
+    ],
+    scenario: 'deletes/rejoin-hears-rejoining',
+  },
+  {
     id: 'restored-copy-is-kept',
     bug: 'a store that was restored from an old backup keeps records that have since been garbage collected',
     checkers: ['I2', 'I5', 'assertion'],
