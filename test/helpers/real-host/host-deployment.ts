@@ -119,6 +119,10 @@ export class HostDeployment extends Deployment {
     return host.nodes.map(({ address }) => address).filter((node) => host.isUp(node));
   }
 
+  get areAllNodesUp(): boolean {
+    return this.upNodes.length === this.lastHost.nodes.length;
+  }
+
   get isSettled(): boolean {
     return this.host?.host.clients.items?.isSettled === true;
   }

@@ -30,6 +30,7 @@ export abstract class Deployment {
   abstract readonly clock: Clocks;
   abstract readonly ring: Ring;
   abstract readonly upNodes: readonly ActorAddress[];
+  abstract readonly areAllNodesUp: boolean;
   /** True if the sequencer has resolved the in-doubt writes of earlier processes. */
   abstract readonly isSettled: boolean;
   abstract readonly isRingSettled: boolean;

@@ -168,6 +168,8 @@ export class IsolationWorkload implements Workload {
       const problem = this.watches.compareWith(new Map(result as [string, number][]));
       if (problem === null) break;
       if (time.nowMs < endMs) continue;
+      // An expiry is reported once its delete has a quorum, so the nodes that a crash has left down must restart.
+      if (!deployment.areAllNodesUp) return false;
       report(problem);
       break;
     }

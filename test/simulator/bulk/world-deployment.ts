@@ -48,6 +48,10 @@ export class WorldDeployment extends Deployment {
     return this.act((world) => world.nodes.filter((node) => world.isUp(node)));
   }
 
+  get areAllNodesUp(): boolean {
+    return this.act((world) => world.nodes.every((node) => world.isUp(node)));
+  }
+
   get isSettled(): boolean {
     return this.process.sequencer.isSettled;
   }
