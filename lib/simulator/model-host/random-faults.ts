@@ -23,6 +23,7 @@ interface RandomFaultsOptions extends Pick<FaultScopeOptions, 'isSelected' | 'ch
   readonly links: Partial<LinkSettings>;
   /** Called when faults have destroyed more replicas of a partition than its quorums tolerate. */
   readonly onModelExceeded: (partition: PartitionId) => void;
+  readonly onRollback?: (() => void) | undefined;
   /** Called with one line of text for each injected fault. */
   readonly log?: (line: string) => void;
   /** Called if a node opens another node's store or wrongly rejects its own. */
@@ -71,6 +72,7 @@ export class RandomFaults implements FaultSource {
       isWithinModel: plan.isWithinModel,
       partitions: partitionReplicasOf(world, plan),
       onModelExceeded,
+      onRollback: this.options.onRollback,
       ...diskModelOf(world, plan, plan.n),
     });
     const random = new Prng(plan.seed).split('nemesis');

@@ -129,6 +129,10 @@ export class RequestChecker {
     }
   }
 
+  onRollback(): void {
+    this.oracle.recordRollback();
+  }
+
   /** Records the start of a read, and returns the callbacks for its outcome. */
   beginGet(
     session: number,

@@ -101,6 +101,7 @@ export class SeedRun<Result> {
       },
       onWorld: (world, model) => requestChecker?.attach(world, model),
       onModelExceeded: (partition) => requestChecker?.onModelExceeded(partition),
+      onRollback: () => requestChecker?.onRollback(),
       onWrongOpen: (message) => {
         if (!isFork) this.wrongOpen ??= message;
       },

@@ -387,7 +387,8 @@ class Run {
     };
     const replicaCountMin = Math.min(...keys.map(({ bucket }) => bucket.replication.n));
     const disks = diskModelOf(world, this.plan, replicaCountMin);
-    return new FaultModel({ isWithinModel, partitions, onModelExceeded, ...disks });
+    const onRollback = () => this.oracle.recordRollback();
+    return new FaultModel({ isWithinModel, partitions, onModelExceeded, onRollback, ...disks });
   }
 
   /**

@@ -368,6 +368,18 @@ cases('siblings', { lastWriterWins: false }, [
     found: ['I5 ordered siblings'],
   },
   {
+    title: 'accepts a superseded sibling only if it was superseded before a rollback',
+    play: (trial) => {
+      const first = trial.write();
+      const second = trial.write({ seen: [first] });
+      trial.oracle.recordRollback();
+      const third = trial.write({ seen: [second] });
+      trial.oracle.checkSet('k', trial.set(first, third), 'a copy');
+      trial.oracle.checkSet('k', trial.set(second, third), 'a copy');
+    },
+    found: ['I5 ordered siblings'],
+  },
+  {
     title: 'accepts superseded siblings on a stale replica if they are concurrent',
     play: (trial) => {
       const [a, b] = [trial.write(), trial.write()];

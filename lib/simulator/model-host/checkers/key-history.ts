@@ -200,6 +200,8 @@ export class KeyHistory {
    * causal past.
    */
   private readonly collected: Write[] = [];
+  /** The number of acknowledged writes at the last rollback. The writes that they superseded can reappear. */
+  private rolledBackCount = 0;
   /**
    * The writes of the last set of siblings that passed the oracle's checks, in sibling order. They
    * are cached because the next set is usually identical.
@@ -368,6 +370,10 @@ export class KeyHistory {
     }
   }
 
+  recordRollback(): void {
+    this.rolledBackCount = this.acknowledgementCount;
+  }
+
   private advanceLastWriter(write: Write): void {
     if (write.supersededAt === NEVER) this.unsuperseded.push(write);
     const newest = this.frontier[0] ?? null;
@@ -436,7 +442,7 @@ export class KeyHistory {
 
   /**
    * Returns a write that occurs twice in `writes` or is superseded by another of them, or `null` if
-   * there is none.
+   * there is none. A write that was superseded before a rollback does not count.
    */
   findRedundant(writes: readonly Write[]): Write | null {
     if (writes.length < 2) return null;
@@ -446,7 +452,9 @@ export class KeyHistory {
       write.visitedIn = walk;
     }
     this.search(walk, writes, writes);
-    return writes.find((write) => write.wantedIn !== walk) ?? null;
+    const isRedundant = (write: Write): boolean =>
+      write.wantedIn !== walk && write.supersededAt > this.rolledBackCount;
+    return writes.find(isRedundant) ?? null;
   }
 
   /**

@@ -22,7 +22,7 @@
  * - **I3 invention**, always: every value was written to this key with these bytes, by a write that
  *   did not fail with a definite error.
  * - **I5 ordered siblings**, always: siblings are concurrent and distinct. With last-writer-wins,
- *   there is at most one.
+ *   there is at most one. A value that reappears after {@link Oracle.recordRollback} is exempt.
  * - **I6 dot reuse**, always: a dot identifies exactly one write, and a write has only one dot.
  * - **I7 session**: a regular read sees the acknowledged writes of its own session. A read with a
  *   session token sees all acknowledged writes that its session has seen. Other stale reads are
@@ -434,6 +434,14 @@ export class Oracle {
     history.waiver = reason;
     const text = `durability is no longer checked for this key, because ${reason}`;
     this.timeline.record({ id: this.eventCount++, history, timeMs: this.nowMs, text });
+  }
+
+  /**
+   * Records a power loss without durability `full`. A replica may then hold a value again whose replacement it has
+   * lost. If garbage collection has shortened the other replicas' version vectors, they take it for a sibling.
+   */
+  recordRollback(): void {
+    for (const history of this.histories.values()) history.recordRollback();
   }
 
   /**

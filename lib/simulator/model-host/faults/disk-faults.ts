@@ -137,12 +137,8 @@ export class DiskFaults {
     if (this.rolledBack.size > 0) return;
     this.scope.recordFault('power-loss', 'all nodes');
     world.losePower();
-    if (plan.durability === 'full') {
-      model.recordPowerLoss();
-      return;
-    }
-    for (const node of world.nodes) model.recordDegraded(node);
-    model.recordAcceptedLoss();
+    if (plan.durability === 'full') model.recordPowerLoss();
+    else model.recordRollback(world.nodes);
   }
 
   rotRecord(kind: 'rot-record' | 'rot-hint'): void {

@@ -90,6 +90,8 @@ export interface FaultModelOptions {
    * must also have been accepted.
    */
   readonly onModelExceeded: (partition: PartitionId) => void;
+  /** Called when a power loss may have rolled back all nodes past a round of tombstone garbage collection. */
+  readonly onRollback?: (() => void) | undefined;
   /**
    * Returns false while the node's disk may hold the sole replica of an acknowledged write.
    * @default always true
@@ -224,6 +226,13 @@ export class FaultModel {
   /** Records a power loss, in which any node may have lost replicas that were not fsynced. */
   recordPowerLoss(): void {
     for (const state of this.partitions.values()) state.hasLostUnsynced = state.countsUnsynced;
+  }
+
+  /** Records a power loss that can take acknowledged commits from every node, because none waits for its fsyncs. */
+  recordRollback(nodes: readonly ActorAddress[]): void {
+    for (const node of nodes) this.recordDegraded(node);
+    this.recordAcceptedLoss();
+    this.options.onRollback?.();
   }
 
   /** Records that a fault has corrupted a node's record or hint in this partition. */
