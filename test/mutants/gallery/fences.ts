@@ -414,6 +414,12 @@ const destroying: readonly Mutant[] = [
     [fences, '{ ...replication, r: running }', 'replication'],
   ),
   voided(
+    'fence-is-built-twice',
+    'a listing fails if another one has fenced its range while it waited for a frozen node',
+    'that another one has built',
+    [fences, 'if (table.coverOf(wanted) !== null) return true;'],
+  ),
+  voided(
     'fence-waits-for-frozen-node',
     'listings fail while one of five replica nodes is down and another is frozen',
     'while another one is down',

@@ -293,6 +293,20 @@ test('listings wait once for a frozen node while another one is down', async (t)
   t.like(await healAndDescribe(fixture), { entries: [['kept', 1]], lines: [GHOST] });
 });
 
+test('a listing that waits for a frozen node uses the fence that another one has built', async (t) => {
+  const fixture = new InDoubtFixture({ nodes: 5, replication: { n: 5 } });
+  const { cluster } = fixture;
+  await cluster.settle(fixture.map.set('kept', 1));
+  await fixture.crashDuring('c', (map) => [map.set('ghost', 2)], 'e');
+  cluster.node('c').pause();
+  await fixture.get('warm-up');
+  const all = listOf(fixture.map.keys());
+  await cluster.run(20);
+  // A group has one partition, so its listing starts a build of its own.
+  const groups = ['a', 'b', 'c'].map((group) => listOf(fixture.map.keys({ group })));
+  t.deepEqual(await cluster.settle(Promise.all([all, ...groups])), [['kept'], [], [], []]);
+});
+
 // --------------------------------------------------------------------------- Acknowledged writes
 
 const openColors = ({ cluster }: InDoubtFixture) =>

@@ -189,7 +189,7 @@ export class RangeFences {
     scope: KeyRange,
     settings: TimedSettings,
   ): Steps<boolean> {
-    const { client, time } = this.options;
+    const { client, table, time } = this.options;
     const { partitions } = wanted;
     const { replication, timeoutMs } = settings;
     const { total = 0, running = 0 } =
@@ -211,6 +211,8 @@ export class RangeFences {
       if (time.nowMs + RETRY_MS >= settings.endMs) throw error;
     }
     yield* sleep(time, RETRY_MS);
+    // The build of another scan may have fenced the page in the meantime.
+    if (table.coverOf(wanted) !== null) return true;
     return yield* this.buildFromRunning(wanted, scope, settings);
   }
 
