@@ -58,7 +58,9 @@ export async function openItems(
 ): Promise<AsyncIterable<LineRecord> | readonly LineRecord[]> {
   await environment.items.admission?.awaitEarlier('export', settings);
   if (settings.replication.r === 1) await awaitReplay(environment, settings);
-  if (!(await hasAny(environment, allKeys.maps, settings))) return [];
+  // An expired item counts, because a pending write may hold its expiry (`expiry-holds.ts`).
+  const beforeExpiry = { ...environment, time: { nowMs: 0, wallMs: 0 } };
+  if (!(await hasAny(beforeExpiry, allKeys.maps, settings))) return [];
   const isPinned = await mayUseSequencer(environment, settings, quorum);
   let scanner: Scanner = scanItems;
   if (!isPinned) scanner = (await hasFences(environment, settings)) ? scanUnvoided : scanRecords;
@@ -138,7 +140,7 @@ async function* scanUnvoided(
  * when there is nothing to recover, because that recovery writes to the cluster.
  */
 async function hasAny(
-  environment: ItemsEnvironment,
+  environment: AllBucketsEnvironment,
   scan: Scan,
   settings: RequestSettings,
 ): Promise<boolean> {

@@ -118,6 +118,12 @@ export const longListingMutants: readonly Mutant[] = [
       '.sort((one, other) => (one[0] < other[0] ? -1 : 1))',
     ],
   ),
+  long(
+    'export-skips-held-expiry',
+    'an export omits the only item if that expires while an update renews it',
+    'the only item of a cluster',
+    ['lib/cluster/export-items.ts', 'hasAny(beforeExpiry,', 'hasAny(environment,'],
+  ),
   detectedIn('sim/fences/absence')(
     'export-leaves-write-in-doubt',
     'an export of a majority omits a write that a later read shows',

@@ -329,3 +329,21 @@ test('the keys of an index take no more virtual time than its values [slow]', as
     t.true(2 * keysMs <= cluster.nowMs - startMs, `${keysMs} ms`);
   });
 });
+
+test('an export includes the only item of a cluster if an update has renewed it in time', async (t) => {
+  const tuned = openTuned();
+  const { cluster, rows, delays, run } = tuned;
+  await run(async () => {
+    await rows.set('auction', { value: 1 }, { ttlMs: 100 });
+    delays.request = () => 300;
+    const renewed = rows.update('auction', (row) => row!, { ttlMs: 60_000 });
+    await cluster.sleep(150);
+    delays.request = () => 0;
+    // This export has no earlier calls to wait for, like that of another client.
+    const environment = environmentOf(tuned);
+    const items = { ...environment.items, admission: undefined };
+    const source = { ...environment, items, countHints: async () => new Map() };
+    t.regex((await listOf(exportLines(source as never, {}))).join(), /auction/);
+    await renewed;
+  });
+});
