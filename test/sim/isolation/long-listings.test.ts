@@ -316,6 +316,17 @@ test('getMany fails if it loses its history in each attempt', async (t) => {
   });
 });
 
+test('a backfill takes no virtual time for the items that have no entries', async (t) => {
+  const { cluster, run } = openTuned(fast);
+  await run(async () => {
+    await cluster.map<Row>('plain').setMany(rowsUpTo(1500));
+    const indexed = cluster.map<{ rank?: number }>('plain').withIndexes({ rank: 'rank' });
+    const startMs = cluster.nowMs;
+    t.is(await indexed.count({ index: 'rank', gte: 0 }), 0);
+    t.true(cluster.nowMs - startMs < 500, `${cluster.nowMs - startMs} ms`);
+  });
+});
+
 test('the keys of an index take no more virtual time than its values [slow]', async (t) => {
   const { cluster, rows, run } = openTuned({ hasAssertions: false });
   await run(async () => {

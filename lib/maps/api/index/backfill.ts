@@ -96,6 +96,7 @@ export async function backfillIndexes(
         const pendingIds = await indexes.fill(location, bound, settings, scanned);
         isNeeded &&= hasCodec && fill.ids.some((id) => pendingIds.includes(id));
         reporter.onItem();
+        environment.time.onProgress?.();
       });
     } finally {
       written?.close();
