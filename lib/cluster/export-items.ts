@@ -59,8 +59,7 @@ export async function openItems(
   await environment.items.admission?.awaitEarlier('export', settings);
   if (settings.replication.r === 1) await awaitReplay(environment, settings);
   // An expired item counts, because a pending write may hold its expiry (`expiry-holds.ts`).
-  const beforeExpiry = { ...environment, time: { nowMs: 0, wallMs: 0 } };
-  if (!(await hasAny(beforeExpiry, allKeys.maps, settings))) return [];
+  if (!(await hasAny(environment, { ...allKeys.maps, includesExpired: true }, settings))) return [];
   const isPinned = await mayUseSequencer(environment, settings, quorum);
   let scanner: Scanner = scanItems;
   if (!isPinned) scanner = (await hasFences(environment, settings)) ? scanUnvoided : scanRecords;
@@ -140,7 +139,7 @@ async function* scanUnvoided(
  * when there is nothing to recover, because that recovery writes to the cluster.
  */
 async function hasAny(
-  environment: AllBucketsEnvironment,
+  environment: ItemsEnvironment,
   scan: Scan,
   settings: RequestSettings,
 ): Promise<boolean> {

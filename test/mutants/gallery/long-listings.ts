@@ -122,7 +122,7 @@ export const longListingMutants: readonly Mutant[] = [
     'export-skips-held-expiry',
     'an export omits the only item if that expires while an update renews it',
     'the only item of a cluster',
-    ['lib/cluster/export-items.ts', 'hasAny(beforeExpiry,', 'hasAny(environment,'],
+    ['lib/cluster/export-items.ts', 'includesExpired: true', 'includesExpired: false'],
   ),
   detectedIn('sim/fences/absence')(
     'export-leaves-write-in-doubt',
