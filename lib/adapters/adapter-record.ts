@@ -47,17 +47,17 @@ export class AdapterRecord {
   }
 
   /**
-   * Stores a complete record unless another process was faster, and returns the record that applies. A client that
-   * may only read a table uses the record without storing it.
+   * Stores a complete record unless another process was faster, and returns the stored record. The result is
+   * `undefined` if a table has rejected the write, as it does for a client that may only read.
    */
-  async create(map: string): Promise<AdapterState> {
+  async create(map: string): Promise<AdapterState | undefined> {
     const own = { format: FORMAT, map, isComplete: true };
     try {
       if (await this.records.add(this.key, own)) return own;
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_TABLE')) throw error;
     }
-    return (await this.read()) ?? own;
+    return this.read();
   }
 
   /**

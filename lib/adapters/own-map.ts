@@ -8,6 +8,7 @@
  * Invariants:
  * 1. No call reaches the map until the adapter's record says that the move is complete.
  * 2. The calls that wait for the move keep their order.
+ * 3. Without a stored record, each call chooses the map again, because another process may record the other one.
  */
 import { createHash } from 'node:crypto';
 import { bytes } from '../core/base/codecs.ts';
@@ -26,6 +27,11 @@ export interface OwnMapOptions<T> extends BucketValues {
   readonly isUsed?: (map: ClusterMap<T, MapKey>) => Promise<boolean>;
 }
 
+interface Choice<T> {
+  readonly map: ClusterMap<T, MapKey>;
+  readonly isRecorded: boolean;
+}
+
 const NAME_BYTES_MAX = 64;
 
 export class OwnMap<T> {
@@ -36,7 +42,7 @@ export class OwnMap<T> {
   private readonly options: OwnMapOptions<T>;
   /** The names to pass to `source`. They differ from those of the maps if it is a wrapper that adds a prefix. */
   private readonly names: { readonly plain: string; readonly suffixed: string };
-  private opening: Promise<ClusterMap<T, MapKey>> | null = null;
+  private opening: Promise<Choice<T>> | null = null;
   private opened: ClusterMap<T, MapKey> | null = null;
   private waitingCount = 0;
 
@@ -66,19 +72,19 @@ export class OwnMap<T> {
     this.opening ??= startSideEffect(() => this.openWithRetry());
     const { opening } = this;
     this.waitingCount++;
+    let choice: Choice<T>;
     try {
-      this.opened = await opening;
-    } catch (error) {
-      if (this.opening === opening) this.opening = null;
-      throw error;
+      choice = await opening;
+      if (choice.isRecorded) this.opened = choice.map;
     } finally {
       this.waitingCount--;
+      if (this.opened === null && this.opening === opening) this.opening = null;
     }
-    return call(this.opened);
+    return call(choice.map);
   }
 
   /** A failover fails the requests that are in flight, and the move can be repeated safely. */
-  private async openWithRetry(): Promise<ClusterMap<T, MapKey>> {
+  private async openWithRetry(): Promise<Choice<T>> {
     try {
       return await this.open();
     } catch (error) {
@@ -87,17 +93,19 @@ export class OwnMap<T> {
     }
   }
 
-  private async open(): Promise<ClusterMap<T, MapKey>> {
+  private async open(): Promise<Choice<T>> {
     const { source, plain, suffixed, names, options } = this;
     const record = new AdapterRecord(source, suffixed.name);
     let state = await record.read();
     if (state === undefined && source.bucket === undefined) {
-      const isPlain = (await options.isUsed?.(plain)) === true;
-      state = await record.create(isPlain ? plain.name : suffixed.name);
+      const map = (await options.isUsed?.(plain)) === true ? plain : suffixed;
+      state = await record.create(map.name);
+      if (state === undefined) return { map, isRecorded: false };
     }
-    if (state?.isComplete === true) return state.map === plain.name ? plain : suffixed;
+    if (state?.isComplete === true)
+      return { map: state.map === plain.name ? plain : suffixed, isRecorded: true };
     const target = source.map(names.suffixed, { codec: bytes, keyType: 'any' });
     await moveBucket({ source, name: names.plain, target, record, values: options }, state);
-    return suffixed;
+    return { map: suffixed, isRecorded: true };
   }
 }

@@ -97,6 +97,14 @@ test('in an upgraded table, Keyv keeps using the map of its values, also if it m
   await store.map('envelope').set('price', { amount: 12 });
   await t.throwsAsync(open().clear(), { code: 'RINGLET_SUSPICIOUS_CALL' });
 
+  // The reader follows a writer that records the other map.
+  await new RingletStore(store, 'drained', { inMap: true }).set('k', keyvValues.envelope);
+  const follower = new RingletStore(reader, 'drained');
+  t.true(await follower.has('k'));
+  await store.map('drained').clear();
+  await new RingletStore(store, 'drained').set('later', keyvValues.envelope);
+  t.true(await follower.has('later'));
+
   await new RingletStore(store, 'empty').set('k', keyvValues.custom);
   t.is(await store.map('empty').count(), 0);
 });
