@@ -78,8 +78,9 @@ function valuesInMap(name: string, time: Clock, use: OwnMap<string>['use']): Key
 }
 
 /**
- * Returns true if a table's map has the values that the adapter of an earlier release has stored there. Compression,
- * encryption and custom serializers produce values that can also be the application's, so the user must then decide.
+ * Returns true if a table's map has the values that the adapter of an earlier release has stored there. Text counts
+ * as Keyv's, because compression and encryption produce it. Other JSON than Keyv's default form can be a custom
+ * serializer's or the application's, so the user must then decide.
  *
  * A table that was not upgraded has such values only if they were imported. If its map has anything but Keyv's
  * default form or text, it belongs to the application, and the adapter is a cache in front of it.
@@ -94,7 +95,7 @@ async function hasKeyvValues(
   if (forms.size === 0) return false;
   const isForeign = forms.has('json') || forms.has('other');
   if (environmentOf(map).isUpgradedTable === true) {
-    if (isExclusive || !(isForeign || forms.has('text'))) return true;
+    if (isExclusive || !isForeign) return true;
   } else if (isForeign && !isExclusive) return false;
   const problem = `The Keyv adapter cannot tell whether the values of the map ${show(map.name)} are its own from an earlier release, or those of the application`;
   const advice =

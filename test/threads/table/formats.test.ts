@@ -113,14 +113,13 @@ test('in an upgraded table, Keyv rejects a map whose values it does not recogniz
   await createKeyvTable('opaque');
   await using store = await storeOn(server, 'opaque', { indexDelayMs: undefined });
   const rejection = { code: 'RINGLET_SUSPICIOUS_CALL', message: /inMap: true/ };
-  for (const name of ['compressed', 'custom'] as const) {
-    const warning = nextWarning(new RegExp(`${rejection.code} .*"${name}"`));
-    await t.throwsAsync(new RingletStore(store, name).get('k'), rejection);
-    t.regex((await warning)[0].message, rejection.message);
-    await t.throwsAsync(new RingletStore(store, name).set('k', 'other'), rejection);
-    for (const options of [{ inMap: true }, { exclusive: true }])
-      t.is(await new RingletStore(store, name, options).get('k'), keyvValues[name]);
-  }
+  t.is(await new RingletStore(store, 'compressed').get('k'), keyvValues.compressed);
+  const warning = nextWarning(/RINGLET_SUSPICIOUS_CALL .*"custom"/);
+  await t.throwsAsync(new RingletStore(store, 'custom').get('k'), rejection);
+  t.regex((await warning)[0].message, rejection.message);
+  await t.throwsAsync(new RingletStore(store, 'custom').set('k', 'other'), rejection);
+  for (const options of [{ inMap: true }, { exclusive: true }])
+    t.is(await new RingletStore(store, 'custom', options).get('k'), keyvValues.custom);
 });
 
 test('a table of format 2 keeps its jobs', async (t) => {
