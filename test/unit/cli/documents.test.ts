@@ -199,7 +199,7 @@ test('docs/errors.md lists exactly the warning codes of the source', (t) => {
   // Every such string is a code, except for the constants that name environment variables.
   const codes = source.match(/(?<=(?<!const [A-Z_]+ = )')RINGLET_\w+(?=')/g)!;
   // A warning can also share its code with an error.
-  const emitted = [...source.matchAll(/(?:emitWarning|warn\?\.)\([^;]*?'(RINGLET_\w+)'/g)];
+  const emitted = [...source.matchAll(/(?:emitWarning|warnOnce|warn\?\.)\([^;]*?'(RINGLET_\w+)'/g)];
   const warnings = new Set([
     ...codes.filter((code) => !Object.hasOwn(errorCodes, code)),
     ...emitted.map(([, code]) => code!),
