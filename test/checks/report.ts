@@ -75,7 +75,9 @@ export function printOutcome(outcome: Outcome, position: string): void {
 
 function printFailure({ job, logFile }: Outcome): void {
   console.log(`== FAILED: ${job.name}. ${path.relative('.', logFile)} ends with:`);
-  const lines = readLines(logFile).filter((line) => !/^(Checks: | {2}✔ )/.test(line));
+  // AVA's own stack frames can fill the whole excerpt, and displace the name of the failed test.
+  const noise = /^(Checks: | {2}✔ | +at .*\/node_modules\/ava\/)/;
+  const lines = readLines(logFile).filter((line) => !noise.test(line));
   console.log(`${lines.slice(-FAILURE_LINE_COUNT).join('\n')}\n`);
 }
 
