@@ -14,7 +14,12 @@
 import type { Client, ClientRepair, ClientRepairResult } from '../client/client.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../client/key-prefixes.ts';
 import { RepairQueue } from '../client/repair-queue.ts';
-import { allPartitions, type PartitionId, type RecordKey } from '../core/base/address.ts';
+import {
+  type ActorAddress,
+  allPartitions,
+  type PartitionId,
+  type RecordKey,
+} from '../core/base/address.ts';
 import {
   checkFunction,
   checkInteger,
@@ -148,8 +153,16 @@ export interface RepairResult extends RepairCounts {
   readonly isComplete: boolean;
 }
 
+/** The part of a node's statistics that shows which peers it considers down. */
+export interface NodeHealthStats {
+  readonly address: ActorAddress;
+  readonly state: string;
+  readonly peers: readonly { readonly peer: ActorAddress; readonly verdict: string }[];
+}
+
 interface RepairEnvironment {
-  readonly client: Pick<Client, 'repair' | 'outageCount'>;
+  readonly client: Pick<Client, 'repair' | 'outageCount' | 'changedLinks'>;
+  readonly nodeStats: () => Promise<readonly NodeHealthStats[]>;
   readonly time: StepTiming;
   readonly verifyScope: VerifyScope;
   readonly sweepVoided?: ClusterHost<unknown>['sweepVoided'];
@@ -161,7 +174,7 @@ interface RepairEnvironment {
  * were delivered.
  */
 const RECHECK_COUNT_MAX = 2;
-/** The polling interval while hints are being delivered or gaps are being closed. */
+/** The polling interval while nodes reconnect, hints are being delivered or gaps are being closed. */
 const POLL_MS = 100;
 
 const repairOptionNames = {
@@ -220,6 +233,7 @@ class Repair {
   async run(onProgress: RepairOptions['onProgress']): Promise<RepairResult> {
     const { counts, partitions } = this;
     await this.checkFiles();
+    await this.awaitReconnection();
     const { outageCount } = this.environment.client;
     const hadHints = (await this.countHints()) !== 0;
     let doneCount = 0;
@@ -252,6 +266,30 @@ class Repair {
     for (const node of verifyScope.nodes) {
       checkAborted('repair()', this.request.signal);
       await verifyScope.host.checkFiles(node, only).catch(this.ignoreTransient);
+    }
+  }
+
+  /** A node skips the peers that it considers down, which lasts from the end of a network fault to the next heartbeat. */
+  private async awaitReconnection(): Promise<void> {
+    const { client, nodeStats, time } = this.environment;
+    const endMs = time.nowMs + this.request.timeoutMs;
+    for (
+      let links = client.changedLinks;
+      links && time.nowMs < endMs;
+      links = client.changedLinks
+    ) {
+      checkAborted('repair()', this.request.signal);
+      const nodes = (await nodeStats().catch(this.ignoreTransient)) ?? [];
+      const running = nodes.filter(({ state }) => state === 'running');
+      const addresses = new Set(running.map(({ address }) => address));
+      const isReconnecting = running.some(({ address, peers }) =>
+        peers.some(
+          ({ peer, verdict }) =>
+            verdict === 'down' && addresses.has(peer) && links.areConnected(address, peer),
+        ),
+      );
+      if (!isReconnecting) return;
+      await time.sleep(POLL_MS);
     }
   }
 

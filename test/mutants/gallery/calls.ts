@@ -207,4 +207,10 @@ export const callMutants: readonly Mutant[] = [
     'stays suspended',
     ['lib/cluster/repair.ts', 'await host.diskDelayMs?.(nodes[0]!)', 'void [host, nodes]'],
   ),
+  detectedIn('threads/nodes/life')(
+    'repair-before-reconnection',
+    'repair() skips a node that has just become reachable',
+    'right after a long network partition',
+    ['lib/cluster/repair.ts', 'await this.awaitReconnection();', ''],
+  ),
 ];

@@ -201,6 +201,25 @@ test('repair() reports completion only if the replicas match, even if a node is 
   t.like(await cluster.verify(), clean);
 });
 
+test('a repair right after a long network partition includes the isolated node', async (t) => {
+  await using cluster = await Cluster.open({
+    nodes: 3,
+    threads: 1,
+    durability: 'memory',
+    requestTimeoutMs: WAIT_MS_MAX,
+    background: { probeMs: 1000 },
+  });
+  await cluster.network.partition([['a']]);
+  await cluster.bucket('b', { codec: string }).put('k', 'v', { coordinator: 'a', w: 1 });
+  await askUntil(async () => {
+    const { peers } = (await cluster.node('b').stats())!;
+    return peers.some(({ id, verdict }) => id === 'a' && verdict === 'down');
+  });
+  await cluster.network.heal();
+  t.true((await cluster.repair()).isComplete);
+  t.like(await cluster.verify(), { keyCount: 1, divergedCount: 0, missingCount: 0 });
+});
+
 test('a wiped node starts empty, and gets its records back [slow]', async (t) => {
   await using cluster = await Cluster.open({
     nodes: 3,

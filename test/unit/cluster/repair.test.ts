@@ -60,7 +60,8 @@ function createClient(
     },
   };
   const verifyScope = scopeOf(stores);
-  return { client: { repair, outageCount: 0 }, time, verifyScope, config, requests };
+  const client = { repair, outageCount: 0, changedLinks: null };
+  return { client, nodeStats: async () => [], time, verifyScope, config, requests };
 }
 
 test('repair sends one request to each first replica node, and reports progress and totals', async (t) => {
