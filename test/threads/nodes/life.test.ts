@@ -201,7 +201,7 @@ test('repair() reports completion only if the replicas match, even if a node is 
   t.like(await cluster.verify(), clean);
 });
 
-test('a repair right after a long network partition includes the isolated node', async (t) => {
+test('a repair right after a long network partition includes the isolated node [slow]', async (t) => {
   await using cluster = await Cluster.open({
     nodes: 3,
     threads: 1,
