@@ -113,7 +113,9 @@ export function commandChecks(round: number): CommandCheck[] {
     verify('release', 'package:versions', '--node 22,24,26', { needs: [PACK, 'committed'] }),
     verify('release', 'windows', '', { needs: ['committed'] }),
     verify('release', 'flips', `--seed ${seed} --count 100`),
-    verify('release', 'host-sweep:many', '--from 1000 --seeds 200'),
+    ...[0, 1, 2, 3, 4].map((shard) =>
+      verify('release', `host-sweep:many-${shard}`, `--from ${1000 + shard * 40} --seeds 40`),
+    ),
     verify('release', 'overload'),
     verify('release', 'ring-crashes'),
     sweep('release', 'churn', seed, '--seeds 10'),
