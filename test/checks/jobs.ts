@@ -10,8 +10,8 @@ const BATCH_SECONDS_MAX = 60;
 /** A batch is passed in an environment variable, which Windows limits to 32,767 characters. */
 const BATCH_CHECK_COUNT_MAX = 200;
 
-/** A job counts as hung after 15 minutes plus this multiple of its usual CPU time. */
-const LIMIT_SECONDS_MIN = 900;
+/** A job counts as hung after 30 minutes plus this multiple of its usual CPU time. */
+const LIMIT_SECONDS_MIN = 1800;
 const LIMIT_FACTOR = 6;
 
 export interface Job {
